@@ -54,14 +54,18 @@ impl Bench {
     ) -> Results {
         self.columns = columns;
         let start = Instant::now();
-        let outcome =
-            catch_unwind(AssertUnwindSafe(|| run(self))).unwrap_or_else(|_| Err(anyhow!("a panic")));
+        let outcome = catch_unwind(AssertUnwindSafe(|| run(self)))
+            .unwrap_or_else(|_| Err(anyhow!("a panic")));
         if let Err(error) = outcome {
             self.fail(name, &error);
             self.stop_kafka();
         }
         self.results.runs.iter_mut().for_each(|run| run.figures.keep(columns));
-        Results { origin: origin(), seconds: start.elapsed().as_secs(), ..std::mem::take(&mut self.results) }
+        Results {
+            origin: origin(),
+            seconds: start.elapsed().as_secs(),
+            ..std::mem::take(&mut self.results)
+        }
     }
 
     pub fn scaled(&self, count: u64) -> u64 {
@@ -87,9 +91,11 @@ impl Bench {
         added.inspect_err(|error| self.fail(&format!("{case}, {client}"), error)).is_ok()
     }
 
-    /// Runs the contestants in turns, each for its number of rounds or until it fails or is screened out.
+    /// Runs the contestants in turns, each for its number of rounds or until it fails or is
+    /// screened out.
     ///
-    /// Each round has a random order. A run changes the page cache and the brokers' heaps, so a fixed order would favour some clients.
+    /// Each round has a random order. A run changes the page cache and the brokers' heaps, so a
+    /// fixed order would favour some clients.
     pub fn in_turns(
         &mut self,
         case: &str,
@@ -98,21 +104,27 @@ impl Bench {
     ) {
         eprintln!("{case}");
         if !self.only_clients.is_empty() {
-            contestants.retain(|one| self.only_clients.iter().any(|name| name == one.client.name()));
+            contestants
+                .retain(|one| self.only_clients.iter().any(|name| name == one.client.name()));
         }
-        self.results.rows.push((case.to_owned(), contestants.iter().map(|one| one.name.clone()).collect()));
+        self.results
+            .rows
+            .push((case.to_owned(), contestants.iter().map(|one| one.name.clone()).collect()));
         let mut round = 0;
         while !contestants.is_empty() {
             round += 1;
             contestants.shuffle(&mut self.rng);
-            contestants
-                .retain(|one| self.add_outcome(case, &one.name, run(one)) && round < self.rounds(one.rounds));
-            contestants
-                .retain(|one| !one.is_screened || is_contender(&self.results, self.columns, case, &one.name));
+            contestants.retain(|one| {
+                self.add_outcome(case, &one.name, run(one)) && round < self.rounds(one.rounds)
+            });
+            contestants.retain(|one| {
+                !one.is_screened || is_contender(&self.results, self.columns, case, &one.name)
+            });
         }
     }
 
-    /// Returns a warm Apache Kafka. Consecutive sections share it. Its listener `SSL` has a certificate from the file `ca.pem`.
+    /// Returns a warm Apache Kafka. Consecutive sections share it. Its listener `SSL` has a
+    /// certificate from the file `ca.pem`.
     pub fn kafka(&mut self, brokers: usize) -> Result<Rc<RealKafka>> {
         if let Some(kafka) = self.kafka.as_ref().filter(|kafka| kafka.brokers() == brokers) {
             return Ok(Rc::clone(kafka));
@@ -121,7 +133,10 @@ impl Bench {
         let authority = CertificateAuthority::new()?;
         let issued = authority.issue("CN=localhost", &["localhost"])?;
         std::fs::write(self.file("ca.pem"), authority.certificate())?;
-        std::fs::write(self.file("broker.pem"), format!("{}{}", issued.key.expose(), issued.certificate))?;
+        std::fs::write(
+            self.file("broker.pem"),
+            format!("{}{}", issued.key.expose(), issued.certificate),
+        )?;
         let builder = RealKafka::builder()
             .brokers(brokers)
             .listener("SSL", "SSL")
@@ -130,7 +145,8 @@ impl Bench {
             // Deleted topics must free their disk space at once.
             .property("log.segment.delete.delay.ms", "100")
             .property("log.initial.task.delay.ms", "100");
-        let kafka = Rc::new(if self.is_smoke_test { builder } else { builder.jvm(&["-Xmx1g"]) }.start()?);
+        let kafka =
+            Rc::new(if self.is_smoke_test { builder } else { builder.jvm(&["-Xmx1g"]) }.start()?);
         self.warm_up(&Cluster::of_kafka(&kafka)?)?;
         Ok(Rc::clone(self.kafka.insert(kafka)))
     }
@@ -142,7 +158,8 @@ impl Bench {
     /// Lets the brokers' JVMs compile their code for large and for small requests.
     fn warm_up(&self, cluster: &Cluster) -> Result<()> {
         let milena = Contestant::new(Client::Milena, 1);
-        let paced = Workload::new(self.scaled(200_000)).producer(&["--rate", "20000", "--linger", "0"]);
+        let paced =
+            Workload::new(self.scaled(200_000)).producer(&["--rate", "20000", "--linger", "0"]);
         for workload in [Workload::new(self.scaled(3_000_000)), paced] {
             workload.consume(&workload.fill(cluster)?, &milena)?;
         }
@@ -152,7 +169,9 @@ impl Bench {
     fn fail(&mut self, what: &str, error: &anyhow::Error) {
         let text = format!("{what}: {error:#}");
         eprintln!("FAILED: {text}");
-        self.results.errors.extend(text.replace(WORKSPACE, "bench").lines().next().map(str::to_owned));
+        self.results
+            .errors
+            .extend(text.replace(WORKSPACE, "bench").lines().next().map(str::to_owned));
     }
 }
 
@@ -161,10 +180,14 @@ fn origin() -> String {
         program.run().map_or_else(|_| "unknown".to_owned(), |ended| ended.stdout.trim().to_owned())
     };
     let date = output(Program::new("date").args(["-u", "+%F"]));
-    let commit = output(Program::new("git").args(["-C", WORKSPACE, "rev-parse", "--short", "HEAD"]));
-    let cpu = output(Program::new("sed").args(["-n", "/^model name/{s/.*: //p;q}", "/proc/cpuinfo"]));
+    let commit =
+        output(Program::new("git").args(["-C", WORKSPACE, "rev-parse", "--short", "HEAD"]));
+    let cpu =
+        output(Program::new("sed").args(["-n", "/^model name/{s/.*: //p;q}", "/proc/cpuinfo"]));
     let disk = output(
-        Program::new("findmnt").args(["-nfo", "FSTYPE"]).option("target", std::env::temp_dir().display()),
+        Program::new("findmnt")
+            .args(["-nfo", "FSTYPE"])
+            .option("target", std::env::temp_dir().display()),
     );
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     format!("{date}, commit {commit}, {cores} cores ({cpu}), Kafka's logs on {disk}")
@@ -201,12 +224,17 @@ mod tests {
     fn rounds_are_shuffled_but_the_rows_keep_their_order() -> Result<()> {
         let (mut bench, mut order) = (Bench::new(false)?, Vec::new());
         bench.rng = SmallRng::seed_from_u64(1);
-        let contestants = Client::ALL[..3].iter().map(|client| Contestant::new(*client, 100)).collect();
+        let contestants =
+            Client::ALL[..3].iter().map(|client| Contestant::new(*client, 100)).collect();
         bench.in_turns("case", contestants, |one| {
             order.push(one.name.clone());
             Ok(Figures::default())
         });
-        assert_eq!(order.chunks(3).collect::<BTreeSet<_>>().len(), 6, "each order of three clients");
+        assert_eq!(
+            order.chunks(3).collect::<BTreeSet<_>>().len(),
+            6,
+            "each order of three clients"
+        );
         assert_eq!(bench.results.clients("case"), ["milena", "franz-go", "java"]);
         Ok(())
     }

@@ -22,7 +22,8 @@ pub struct Verdict {
     pub lost: u64,
     /// Duplicate records.
     pub twice: u64,
-    /// Records that come after a later one of their partition. None if the program does not number its records.
+    /// Records that come after a later one of their partition. None if the program does not number
+    /// its records.
     pub disordered: Option<u64>,
 }
 
@@ -94,12 +95,16 @@ impl Found {
 
 /// The last `markers` offsets of each partition are no records.
 async fn read(bootstrap: &str, positions: &mut Positions, markers: i64) -> Result<Found> {
-    let mut consumer = Consumer::builder(bootstrap).set("isolation.level", "read_committed").build()?;
-    let ends =
-        consumer.offsets_for(positions.keys().map(|partition| (partition.clone(), StartAt::End))).await?;
+    let mut consumer =
+        Consumer::builder(bootstrap).set("isolation.level", "read_committed").build()?;
+    let ends = consumer
+        .offsets_for(positions.keys().map(|partition| (partition.clone(), StartAt::End)))
+        .await?;
     let mut unread = positions.clone();
     unread.retain(|partition, from| *from < ends[partition] - markers);
-    consumer.assign(unread.iter().map(|(partition, from)| (partition.clone(), StartAt::Offset(*from))))?;
+    consumer.assign(
+        unread.iter().map(|(partition, from)| (partition.clone(), StartAt::Offset(*from))),
+    )?;
     let mut found = BTreeMap::<_, Vec<_>>::new();
     while !unread.is_empty() {
         let fetched = consumer.poll().await?.context("the consumer was closed")?;

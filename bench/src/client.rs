@@ -61,13 +61,16 @@ impl Client {
     }
 
     pub fn program(self, task: Task) -> Program {
-        let name = |producer| [producer, "consume", "iso", "transact", "sink", "service"][task as usize];
+        let name =
+            |producer| [producer, "consume", "iso", "transact", "sink", "service"][task as usize];
         match self {
             Self::Milena => Program::own(name("ml")),
             Self::DropIn => Program::own(&format!("drop-in-{}", name("produce"))),
             Self::FranzGo => Program::new(self.folder().join("bin").join(name("fg"))),
             Self::Librdkafka => Program::new(self.folder().join("target/release").join(name("rd"))),
-            Self::Confluent => Program::new(self.folder().join("target/release/cf")).args([name("produce")]),
+            Self::Confluent => {
+                Program::new(self.folder().join("target/release/cf")).args([name("produce")])
+            }
             Self::Krafka => Program::new(self.folder().join("target/release").join(name("kr"))),
             Self::Java => {
                 let class = ["Jv", "Jc", "Iso", "Transact"][task as usize];
@@ -77,17 +80,20 @@ impl Client {
         }
     }
 
-    /// Builds the programs of these clients at the same time. Returns whether all builds have succeeded.
+    /// Builds the programs of these clients at the same time. Returns whether all builds have
+    /// succeeded.
     pub fn build_all(clients: &[Self]) -> bool {
         let start = Instant::now();
         let build = |client: Self| {
-            let built =
-                client.build().inspect_err(|error| eprintln!("cannot build {}: {error:#}", client.name()));
+            let built = client
+                .build()
+                .inspect_err(|error| eprintln!("cannot build {}: {error:#}", client.name()));
             eprintln!("the build of {} has ended after {:.0?}", client.name(), start.elapsed());
             built.is_ok()
         };
         thread::scope(|scope| {
-            let builds: Vec<_> = clients.iter().map(|client| scope.spawn(move || build(*client))).collect();
+            let builds: Vec<_> =
+                clients.iter().map(|client| scope.spawn(move || build(*client))).collect();
             builds.into_iter().all(|build| build.join().unwrap_or(false))
         })
     }
@@ -97,11 +103,19 @@ impl Client {
         let run = |command: &mut Command| Running::start(command, BUILD_TIMEOUT)?.wait().map(drop);
         let builder = match self {
             Self::Milena | Self::DropIn => return run(cargo.command().current_dir(WORKSPACE)),
-            Self::Librdkafka | Self::Confluent | Self::Krafka => cargo.option("target-dir", "target"),
-            Self::FranzGo => Program::new("go").args(["build", "-buildvcs=false", "-o", "bin/", "./..."]),
+            Self::Librdkafka | Self::Confluent | Self::Krafka => {
+                cargo.option("target-dir", "target")
+            }
+            Self::FranzGo => {
+                Program::new("go").args(["build", "-buildvcs=false", "-o", "bin/", "./..."])
+            }
             Self::Java => {
                 // This downloads the jars.
-                milena_interop::tools::run("org.apache.kafka.tools.TopicCommand", &["--version"], b"")?;
+                milena_interop::tools::run(
+                    "org.apache.kafka.tools.TopicCommand",
+                    &["--version"],
+                    b"",
+                )?;
                 Program::new("javac").args([
                     "-cp",
                     &class_path(),
@@ -142,7 +156,8 @@ fn copy_folder(from: &Path, to: &Path) -> Result<()> {
             continue;
         }
         let bytes = std::fs::read(entry.path())?;
-        // Write the content instead of copying the file, which may be read-only. Keep unchanged files, so that they are not built again.
+        // Write the content instead of copying the file, which may be read-only. Keep unchanged
+        // files, so that they are not built again.
         if std::fs::read(&target).is_ok_and(|old| old == bytes) {
             continue;
         }

@@ -32,7 +32,8 @@ impl Cell<'_> {
     pub fn is_peer_ahead(&self) -> bool {
         let key = self.column.0;
         self.ours.is_nan()
-            || cost(key, self.theirs) < cost(key, self.ours) && number(self.ours) != number(self.theirs)
+            || cost(key, self.theirs) < cost(key, self.ours)
+                && number(self.ours) != number(self.theirs)
     }
 
     /// Whether the peer is ahead in every round, or by more than the spread.
@@ -51,7 +52,10 @@ fn cost(key: &str, value: f64) -> f64 {
 }
 
 fn compared(columns: &[Column]) -> impl Iterator<Item = Column> {
-    columns.iter().copied().filter(|(key, _)| MORE_IS_BETTER.contains(key) || LESS_IS_BETTER.contains(key))
+    columns
+        .iter()
+        .copied()
+        .filter(|(key, _)| MORE_IS_BETTER.contains(key) || LESS_IS_BETTER.contains(key))
 }
 
 /// The row with the best median among those that `is_candidate` accepts.
@@ -74,11 +78,12 @@ pub fn cells<'a>(results: &'a Results, columns: &[Column]) -> Vec<Cell<'a>> {
         let (peer, theirs) = best(results, case, column.0, is_peer)?;
         let runs = ["milena", peer].map(|client| results.values(case, client, column.0));
         let spread =
-            runs.iter().map(|values| quantile(values, 1.0) - quantile(values, 0.0)).sum::<f64>() / 2.0;
+            runs.iter().map(|values| quantile(values, 1.0) - quantile(values, 0.0)).sum::<f64>()
+                / 2.0;
         let rounds = runs[0].len().min(runs[1].len());
         let mut pairs = runs[0].iter().zip(&runs[1]);
-        let is_peer_always_ahead =
-            rounds >= ROUNDS && pairs.all(|(ours, theirs)| cost(column.0, *theirs) < cost(column.0, *ours));
+        let is_peer_always_ahead = rounds >= ROUNDS
+            && pairs.all(|(ours, theirs)| cost(column.0, *theirs) < cost(column.0, *ours));
         let ours = median(&runs[0]);
         (rounds > 0).then_some(Cell {
             case,
@@ -102,6 +107,7 @@ pub fn cells<'a>(results: &'a Results, columns: &[Column]) -> Vec<Cell<'a>> {
 pub fn is_contender(results: &Results, columns: &[Column], case: &str, peer: &str) -> bool {
     compared(columns).any(|(key, _)| {
         let own = cost(key, median(&results.values(case, peer, key)));
-        best(results, case, key, is_peer).is_some_and(|(_, best)| own <= CONTENDER_FACTOR * cost(key, best))
+        best(results, case, key, is_peer)
+            .is_some_and(|(_, best)| own <= CONTENDER_FACTOR * cost(key, best))
     })
 }

@@ -20,7 +20,10 @@ const MAIN_COLUMNS: usize = 2;
 pub fn section(section: &Section, results: &Results) -> String {
     let Section { title, text, .. } = section;
     let Results { origin, seconds, .. } = results;
-    format!("## {title}\n\n{text}\n\nMeasured in {seconds} s on {origin}.\n\n{}", table(section, results))
+    format!(
+        "## {title}\n\n{text}\n\nMeasured in {seconds} s on {origin}.\n\n{}",
+        table(section, results)
+    )
 }
 
 pub fn table(section: &Section, results: &Results) -> String {
@@ -43,7 +46,11 @@ pub fn table(section: &Section, results: &Results) -> String {
                 _ = write!(
                     table,
                     " {} |",
-                    if at < columns { cell(&values(key), at < MAIN_COLUMNS) } else { String::new() }
+                    if at < columns {
+                        cell(&values(key), at < MAIN_COLUMNS)
+                    } else {
+                        String::new()
+                    }
                 );
             }
             table.push('\n');
@@ -52,7 +59,8 @@ pub fn table(section: &Section, results: &Results) -> String {
             row(client, headings.len(), &|key| results.values(case, client, key));
         }
         for pair in PAIRS {
-            if section.columns[0].0.ends_with("_per_s") && pair.iter().all(|client| clients.contains(client))
+            if section.columns[0].0.ends_with("_per_s")
+                && pair.iter().all(|client| clients.contains(client))
             {
                 row(&format!("**{}**", pair.join(" : ")), MAIN_COLUMNS, &|key| {
                     results.ratios(case, pair, key)
@@ -68,5 +76,9 @@ pub fn table(section: &Section, results: &Results) -> String {
 
 fn cell(values: &[f64], has_range: bool) -> String {
     let [least, middle, greatest] = [0.0, 0.5, 1.0].map(|at| number(quantile(values, at)));
-    if has_range && least != greatest { format!("{middle} ({least} to {greatest})") } else { middle }
+    if has_range && least != greatest {
+        format!("{middle} ({least} to {greatest})")
+    } else {
+        middle
+    }
 }

@@ -7,7 +7,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-/// A script that drops packets until its standard input ends. It then removes the firewall rules, even if this process was killed.
+/// A script that drops packets until its standard input ends. It then removes the firewall rules,
+/// even if this process was killed.
 const GUARD: &str = r#"
 trap '' INT TERM HUP
 rule() { iptables -w "$1" INPUT -i lo -p tcp "$2" "$host" "$3" "$port" -j DROP; }
@@ -31,11 +32,15 @@ impl PortDown {
     /// # Errors
     /// Describes what is missing.
     pub fn check() -> Result<()> {
-        ensure!(nix::unistd::geteuid().is_root(), "a dead host is simulated with iptables, which needs root");
+        ensure!(
+            nix::unistd::geteuid().is_root(),
+            "a dead host is simulated with iptables, which needs root"
+        );
         let found = Command::new("iptables").arg("--version").output();
         ensure!(
             found.is_ok_and(|output| output.status.success()),
-            "a dead host is simulated with iptables, which is not installed (Debian: apt-get install iptables)"
+            "a dead host is simulated with iptables, which is not installed (Debian: apt-get \
+             install iptables)"
         );
         Ok(())
     }

@@ -31,7 +31,8 @@ use crate::sections::{QUICK, SECTIONS};
 
 const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// Builds all clients, measures them, and writes docs/benchmarks.md. The sections with a dead host or a new address need root and iptables
+/// Builds all clients, measures them, and writes docs/benchmarks.md. The sections with a dead host
+/// or a new address need root and iptables
 #[derive(Parser)]
 struct Args {
     /// Repeat only these sections, and keep the results of the others
@@ -61,7 +62,8 @@ struct Args {
 pub fn all() -> Result<()> {
     let args = Args::parse();
     let is_partial = args.smoke || !args.clients.is_empty();
-    let docs = if is_partial { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
+    let docs =
+        if is_partial { program::programs_folder() } else { Path::new(WORKSPACE).join("../docs") };
     if args.render {
         for section in SECTIONS {
             println!("{}", details::section(section, &Results::load(&docs, section.name)?));

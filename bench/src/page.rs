@@ -56,7 +56,8 @@ const IN_BOOK: [&str; 5] = ["produce", "consume", "links", "dead-host", "broker-
 /// The figures that the book shows for each client, besides the first one of the section.
 const BOOK_COLUMNS: [&str; 2] = [CPU, MEMORY];
 
-/// A row of a table: the name of the section that it comes from, and its cells, which are separated by `|`.
+/// A row of a table: the name of the section that it comes from, and its cells, which are separated
+/// by `|`.
 type Row = (&'static str, String);
 
 /// Writes the pages of the book.
@@ -64,8 +65,15 @@ pub fn write(docs: &Path) -> Result<()> {
     let saved = Saved::load(docs, &IN_BOOK)?;
     write_overview(docs, &saved)?;
     let mut page = SETUP.to_owned() + &origins(&saved);
-    for (section, results) in saved.sections.iter().filter(|(_, results)| !results.errors.is_empty()) {
-        writeln!(page, "\n**Failed runs** in the section `{}`: {}.", section.name, results.errors.len())?;
+    for (section, results) in
+        saved.sections.iter().filter(|(_, results)| !results.errors.is_empty())
+    {
+        writeln!(
+            page,
+            "\n**Failed runs** in the section `{}`: {}.",
+            section.name,
+            results.errors.len()
+        )?;
     }
     page += &service_section(&saved);
     page += TARGETS;
@@ -90,9 +98,12 @@ pub fn write(docs: &Path) -> Result<()> {
 fn write_overview(docs: &Path, saved: &Saved) -> Result<()> {
     std::fs::create_dir_all(docs.join("results"))?;
     std::fs::write(docs.join("results/summary.svg"), plot::svg(&summary::panels(saved)))?;
-    let plot = "\n![Milena and five other clients](results/summary.svg)\n\n\
-        The plot shows Milena with its defaults, and each other client with the best settings that we measured.\n";
-    Ok(std::fs::write(docs.join("benchmarks.md"), [OVERVIEW, &summary::sentences(saved), plot].concat())?)
+    let plot = "\n![Milena and five other clients](results/summary.svg)\n\nThe plot shows Milena \
+        with its defaults, and each other client with the best settings that we measured.\n";
+    Ok(std::fs::write(
+        docs.join("benchmarks.md"),
+        [OVERVIEW, &summary::sentences(saved), plot].concat(),
+    )?)
 }
 
 /// Says on which commits and machines the figures were measured.
@@ -104,9 +115,11 @@ fn origins(saved: &Saved) -> String {
         ([commit], [machine]) => format!("\nAll figures are from commit {commit}, on {machine}.\n"),
         _ => {
             let mut text =
-                "\nThe figures are from several runs, so compare only those of one case:\n\n".to_owned();
+                "\nThe figures are from several runs, so compare only those of one case:\n\n"
+                    .to_owned();
             for machine in machines {
-                let commits = distinct(origins().filter(|origin| origin.1 == machine).map(|origin| origin.0));
+                let commits =
+                    distinct(origins().filter(|origin| origin.1 == machine).map(|origin| origin.0));
                 _ = writeln!(text, "- {} on {machine}", commits.join(", "));
             }
             text
@@ -114,7 +127,8 @@ fn origins(saved: &Saved) -> String {
     }
 }
 
-/// Formats a table. If the figures are from several commits, it gets a column that says from which one each row is.
+/// Formats a table. If the figures are from several commits, it gets a column that says from which
+/// one each row is.
 fn table(saved: &Saved, headings: &str, rows: &[Row]) -> String {
     let is_mixed = saved.commits().len() > 1;
     let headings = if is_mixed { format!("{headings} | commit") } else { headings.to_owned() };
@@ -140,7 +154,10 @@ fn loss_rows(saved: &Saved) -> Vec<Row> {
     for (section, results) in &saved.sections {
         let cells = comparison::cells(results, section.columns);
         rows.extend(
-            cells.iter().filter(|cell| cell.is_peer_ahead()).map(|cell| comparison_row(section, cell)),
+            cells
+                .iter()
+                .filter(|cell| cell.is_peer_ahead())
+                .map(|cell| comparison_row(section, cell)),
         );
     }
     rows
@@ -183,7 +200,11 @@ fn comparison_row(section: &Section, cell: &Cell<'_>) -> Row {
 fn section_table(saved: &Saved, section: &Section, results: &Results) -> String {
     let lines: Vec<(&str, &str, &str)> = match section.name {
         "links" => {
-            return table(saved, "case | figure | Milena | best peer", &best_peer_rows(section, results));
+            return table(
+                saved,
+                "case | figure | Milena | best peer",
+                &best_peer_rows(section, results),
+            );
         }
         "broker-start" => {
             let client = |case| if case == embedded::KAFKA_START { "kafka" } else { "milena" };
@@ -200,8 +221,10 @@ fn section_table(saved: &Saved, section: &Section, results: &Results) -> String 
     let columns: Vec<_> = section.columns.iter().take(1).chain(others).collect();
     let mut rows = Vec::new();
     for (label, case, client) in lines {
-        let figures: Vec<_> =
-            columns.iter().map(|(key, _)| number(median(&results.values(case, client, key)))).collect();
+        let figures: Vec<_> = columns
+            .iter()
+            .map(|(key, _)| number(median(&results.values(case, client, key))))
+            .collect();
         rows.push((section.name, format!("{label} | {}", figures.join(" | "))));
     }
     let headings: Vec<_> = columns.iter().map(|column| column.1).collect();
@@ -218,7 +241,8 @@ mod tests {
     fn results(case: &str, origin: &str, runs: &[(&str, f64, f64)]) -> Result<Results> {
         let mut results = Results { origin: origin.to_owned(), ..Results::default() };
         for (client, rate, cpu) in runs {
-            let run = serde_json::json!({"case": case, "client": client, "rec_per_s": rate, CPU: cpu});
+            let run =
+                serde_json::json!({"case": case, "client": client, "rec_per_s": rate, CPU: cpu});
             results.runs.push(serde_json::from_value(run)?);
         }
         Ok(results)
@@ -263,7 +287,8 @@ mod tests {
 
     #[test]
     fn peer_that_is_ahead_in_every_round_is_a_loss_whatever_the_spread() -> Result<()> {
-        let rounds = [10.0, 20.0, 30.0].map(|rate| [("milena", rate, 0.1), ("franz-go", rate + 1.0, 0.5)]);
+        let rounds =
+            [10.0, 20.0, 30.0].map(|rate| [("milena", rate, 0.1), ("franz-go", rate + 1.0, 0.5)]);
         let page = pages(rounds.as_flattened())?;
         assert!(page.contains("| produce, 100 B | records/s | 20 | **21 (franz-go)** |"), "{page}");
         Ok(())
@@ -277,7 +302,9 @@ mod tests {
             run.figures.set(MEMORY, memory);
         }
         let page = pages_of(&[("produce", results)])?;
-        for part in ["| produce, 100 B | peak MiB | 54 | **19 (franz-go", "in these areas: memory use."] {
+        for part in
+            ["| produce, 100 B | peak MiB | 54 | **19 (franz-go", "in these areas: memory use."]
+        {
             assert!(page.contains(part), "{part}\n{page}");
         }
         Ok(())
@@ -308,7 +335,8 @@ mod tests {
             ("produce", results("produce, 100 B", ORIGIN, &runs)?),
             ("consume", results("consume, in a group", "2026-01-03, commit def, 2 cores", &runs)?),
         ])?;
-        for part in ["- abc, def on 2 cores", "| ≤ 0.5 | 0.200 | abc |", "| ≤ 0.5 | 0.200 | def |"] {
+        for part in ["- abc, def on 2 cores", "| ≤ 0.5 | 0.200 | abc |", "| ≤ 0.5 | 0.200 | def |"]
+        {
             assert!(page.contains(part), "{part}\n{page}");
         }
         Ok(())

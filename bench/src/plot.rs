@@ -34,11 +34,13 @@ pub struct Panel<'a> {
 /// Draws the panels, two side by side. The bars start at zero.
 pub fn svg(panels: &[Panel<'_>]) -> String {
     let rows = panels.iter().map(|panel| panel.bars.len()).max().unwrap_or(0);
-    let (panel_width, panel_height) = (WIDTH / panels.len().min(2) as f64, TOP + ROW * rows as f64 + 10.0);
+    let (panel_width, panel_height) =
+        (WIDTH / panels.len().min(2) as f64, TOP + ROW * rows as f64 + 10.0);
     let height = panel_height * panels.len().div_ceil(2) as f64;
     let mut out = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" width=\"{WIDTH}\" height=\"{height}\" role=\"img\">\n\
-         <style>\n{STYLE}</style>\n<rect class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n"
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
+         width=\"{WIDTH}\" height=\"{height}\" role=\"img\">\n<style>\n{STYLE}</style>\n<rect \
+         class=\"ground\" width=\"{WIDTH}\" height=\"{height}\"/>\n"
     );
     for (at, Panel { title, bars }) in panels.iter().enumerate() {
         let (x, y) = (panel_width * (at % 2) as f64, panel_height * (at / 2) as f64);
@@ -52,7 +54,8 @@ pub fn svg(panels: &[Panel<'_>]) -> String {
             text(&mut out, left - 10.0, top + 15.0, "end", client);
             _ = writeln!(
                 out,
-                "<rect class=\"{class}\" x=\"{left}\" y=\"{top}\" width=\"{width:.1}\" height=\"{BAR}\"/>"
+                "<rect class=\"{class}\" x=\"{left}\" y=\"{top}\" width=\"{width:.1}\" \
+                 height=\"{BAR}\"/>"
             );
             text(&mut out, left + width + 8.0, top + 15.0, "", &number(*value));
         }
@@ -74,10 +77,16 @@ mod tests {
 
     #[test]
     fn bars_fit_into_the_plot_and_have_labels() {
-        let svg = svg(&[Panel { title: "wait".to_owned(), bars: vec![("milena", 9.6), ("a < b", 61.1)] }]);
+        let svg = svg(&[Panel {
+            title: "wait".to_owned(),
+            bars: vec![("milena", 9.6), ("a < b", 61.1)],
+        }]);
         for part in [">9.60</text>", ">61.1</text>", "a &lt; b", "width=\"675.0\""] {
             assert!(svg.contains(part), "{part}\n{svg}");
         }
-        assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n") && !svg.contains("NaN"), "{svg}");
+        assert!(
+            svg.starts_with("<svg ") && svg.ends_with("</svg>\n") && !svg.contains("NaN"),
+            "{svg}"
+        );
     }
 }

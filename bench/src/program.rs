@@ -97,8 +97,9 @@ pub struct Ended {
 impl Running {
     pub fn start(command: &mut Command, timeout: Duration) -> Result<Self> {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child =
-            command.spawn().with_context(|| format!("cannot run {}", command.get_program().display()))?;
+        let mut child = command
+            .spawn()
+            .with_context(|| format!("cannot run {}", command.get_program().display()))?;
         let outputs = vec![collect(child.stdout.take()), collect(child.stderr.take())];
         let started_at = Instant::now();
         Ok(Self { child, started_at, deadline: started_at + timeout, outputs })
@@ -126,7 +127,8 @@ impl Running {
         let peak_mb = self.watch_until(self.deadline)?;
         let status = self.child.try_wait()?.context("the program has timed out")?;
         let mut outputs = self.outputs.drain(..).filter_map(|output| output.join().ok());
-        let ((stdout, printed_at), (stderr, _)) = outputs.next().zip(outputs.next()).context("no output")?;
+        let ((stdout, printed_at), (stderr, _)) =
+            outputs.next().zip(outputs.next()).context("no output")?;
         ensure!(status.success(), "{status}\n{stderr}");
         Ok(Ended { stdout, printed_at, peak_mb })
     }
@@ -140,11 +142,14 @@ impl Drop for Running {
 }
 
 impl Ended {
-    /// Reads the numbers of the last line, which is JSON. A line before it may describe the partitions of a dead host.
+    /// Reads the numbers of the last line, which is JSON. A line before it may describe the
+    /// partitions of a dead host.
     pub fn figures(&self) -> Result<Figures> {
         let mut figures = Figures::default();
         for line in self.stdout.lines() {
-            if let Some((_, max)) = line.strip_prefix("sick: ").and_then(|line| line.split_once("max=")) {
+            if let Some((_, max)) =
+                line.strip_prefix("sick: ").and_then(|line| line.split_once("max="))
+            {
                 figures.set("sick_max_ms", max.trim_end_matches(" ms").parse()?);
             } else if line.starts_with('{') {
                 let prefix = if line.contains("-sick-partitions") { "sick_" } else { "" };
@@ -185,14 +190,19 @@ mod tests {
 
     #[test]
     fn partitions_of_the_dead_host_are_read_in_both_forms() -> Result<()> {
-        for sick in ["sick: n=4 max=9612.5 ms", r#"{"client":"java-sick-partitions","max_ms":9612.5}"#] {
+        for sick in
+            ["sick: n=4 max=9612.5 ms", r#"{"client":"java-sick-partitions","max_ms":9612.5}"#]
+        {
             let figures = Ended {
                 stdout: format!("{sick}\n{{\"max_ms\":4}}"),
                 printed_at: Instant::now(),
                 peak_mb: 7.0,
             }
             .figures()?;
-            assert_eq!(["sick_max_ms", "max_ms", "rss_mb"].map(|key| figures.get(key)), [9612.5, 4.0, 7.0]);
+            assert_eq!(
+                ["sick_max_ms", "max_ms", "rss_mb"].map(|key| figures.get(key)),
+                [9612.5, 4.0, 7.0]
+            );
         }
         Ok(())
     }

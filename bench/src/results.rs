@@ -48,7 +48,8 @@ pub struct Results {
     pub origin: String,
     pub seconds: u64,
     pub errors: Vec<String>,
-    /// The cases whose clients have run in a random order, each with the order of its rows in a table.
+    /// The cases whose clients have run in a random order, each with the order of its rows in a
+    /// table.
     #[serde(default)]
     pub rows: Vec<(String, Vec<String>)>,
     /// In the order in which they ran.
@@ -62,7 +63,8 @@ impl Results {
         if !path.exists() {
             return Ok(Self::default());
         }
-        serde_json::from_slice(&fs::read(&path)?).with_context(|| format!("cannot read {}", path.display()))
+        serde_json::from_slice(&fs::read(&path)?)
+            .with_context(|| format!("cannot read {}", path.display()))
     }
 
     pub fn save(&self, docs: &Path, section: &str) -> Result<()> {
@@ -81,7 +83,8 @@ impl Results {
     }
 
     pub fn clients(&self, case: &str) -> Vec<&str> {
-        let mut clients = distinct(self.runs.iter().filter(|run| run.case == case).map(|run| &*run.client));
+        let mut clients =
+            distinct(self.runs.iter().filter(|run| run.case == case).map(|run| &*run.client));
         if let Some((_, rows)) = self.rows.iter().find(|(of_case, _)| of_case == case) {
             clients.sort_by_key(|client| rows.iter().position(|row| row == client));
         }
@@ -94,7 +97,8 @@ impl Results {
         runs.map(|run| run.figures.get(key)).collect()
     }
 
-    /// The ratio of two clients within each round, so that changes of the machine's speed have no effect.
+    /// The ratio of two clients within each round, so that changes of the machine's speed have no
+    /// effect.
     pub fn ratios(&self, case: &str, clients: [&str; 2], key: &str) -> Vec<f64> {
         let [ours, theirs] = clients.map(|client| self.values(case, client, key));
         ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect()

@@ -16,7 +16,8 @@ pub struct Saved {
 impl Saved {
     /// The sections in `first` come first, in that order.
     pub fn load(docs: &Path, first: &[&str]) -> Result<Self> {
-        let sections = SECTIONS.iter().map(|section| Ok((section, Results::load(docs, section.name)?)));
+        let sections =
+            SECTIONS.iter().map(|section| Ok((section, Results::load(docs, section.name)?)));
         let mut sections = sections.collect::<Result<Vec<_>>>()?;
         sections.sort_by_key(|(section, _)| {
             first.iter().position(|name| *name == section.name).unwrap_or(usize::MAX)
@@ -25,7 +26,10 @@ impl Saved {
     }
 
     pub fn find(&self, name: &str) -> &(&'static Section, Results) {
-        self.sections.iter().find(|(section, _)| section.name == name).expect("the name of a section")
+        self.sections
+            .iter()
+            .find(|(section, _)| section.name == name)
+            .expect("the name of a section")
     }
 
     pub fn results(&self, name: &str) -> &Results {
@@ -33,7 +37,9 @@ impl Saved {
     }
 
     pub fn commits(&self) -> Vec<&str> {
-        distinct(self.sections.iter().filter_map(|(_, results)| Some(results.commit_and_machine()?.0)))
+        distinct(
+            self.sections.iter().filter_map(|(_, results)| Some(results.commit_and_machine()?.0)),
+        )
     }
 
     pub fn cells(&self) -> Vec<Cell<'_>> {

@@ -1,4 +1,5 @@
-//! The book's summary of the benchmarks: one plot and a few results. All figures and losses come from the results.
+//! The book's summary of the benchmarks: one plot and a few results. All figures and losses come
+//! from the results.
 
 use crate::client::Client;
 use crate::comparison::{self, CPU, Cell, MEMORY, best, is_peer};
@@ -44,8 +45,10 @@ pub fn sentences(saved: &Saved) -> String {
     };
     let ours = |cell| number(figure(cell, "milena"));
     let peer = |[section, case, key]: [&str; 3], is_tuned: bool| {
-        best(saved.results(section), case, key, |row| is_peer(row) && row.ends_with(", tuned") == is_tuned)
-            .map_or(("none", f64::NAN), |(row, value)| (row.trim_end_matches(", tuned"), value))
+        best(saved.results(section), case, key, |row| {
+            is_peer(row) && row.ends_with(", tuned") == is_tuned
+        })
+        .map_or(("none", f64::NAN), |(row, value)| (row.trim_end_matches(", tuned"), value))
     };
     let percent = |cell: [&str; 3]| (100.0 * figure(cell, "milena") / peer(cell, false).1).round();
     let share = |cell| format!("{} %", number(percent(cell)));
@@ -66,11 +69,48 @@ pub fn sentences(saved: &Saved) -> String {
     };
     let kafka_start_s = figure(["broker-start", embedded::KAFKA_START, "ms"], "kafka") / 1e3;
     [
-        format!("**The work of a service.** With [keyed, compressed JSON of 1 kB over TLS](benchmark-results.md#the-work-of-a-service), Milena needs {} of the CPU time of the best other client, depending on the case. A task that awaits each record sends {} a second, and {} with the best other client.", shares("service", ""), ours(WAITING_TASK), number(peer(WAITING_TASK, false).1)),
-        format!("**CPU time at full speed.** For [records of 100 bytes](benchmark-results.md#produce), Milena needs {} to produce and {} to consume, again compared with the best other client. It needs {} [for 1 KiB over TLS](benchmark-results.md#other-cases), and {} for records of 16 KiB.", share(PRODUCE), share(CONSUME), shares("tls", ""), shares("variations", "16 KiB")),
-        format!("**Distant brokers.** With default settings, Milena reads a partition that is [50 ms away](benchmark-results.md#links) at {} MB/s. The best other client reaches {}, or {} when tuned.", ours(LINK), rate(false), rate(true)),
-        format!("**Failover.** When [a broker's host dies](benchmark-results.md#a-host-dies), Milena's records wait {} s longer than Kafka needs to elect new leaders. The other clients add {}, or {} with short timeouts.", ours(DEAD_HOST), waits(false), waits(true)),
-        format!("**Starting a test cluster.** Three [embedded brokers](benchmark-results.md#the-embedded-broker-start) start and acknowledge a record in {} ms. Three Kafka brokers take {} s.", ours(["broker-start", "in memory", "ms"]), number(kafka_start_s)),
+        format!(
+            "**The work of a service.** With [keyed, compressed JSON of 1 kB over \
+            TLS](benchmark-results.md#the-work-of-a-service), Milena needs {} of the CPU time of \
+            the best other client, depending on the case. A task that awaits each record sends {} \
+            a second, and {} with the best other client.",
+            shares("service", ""),
+            ours(WAITING_TASK),
+            number(peer(WAITING_TASK, false).1)
+        ),
+        format!(
+            "**CPU time at full speed.** For [records of 100 \
+            bytes](benchmark-results.md#produce), Milena needs {} to produce and {} to consume, \
+            again compared with the best other client. It needs {} [for 1 KiB over \
+            TLS](benchmark-results.md#other-cases), and {} for records of 16 KiB.",
+            share(PRODUCE),
+            share(CONSUME),
+            shares("tls", ""),
+            shares("variations", "16 KiB")
+        ),
+        format!(
+            "**Distant brokers.** With default settings, Milena reads a partition that is [50 ms \
+            away](benchmark-results.md#links) at {} MB/s. The best other client reaches {}, or {} \
+            when tuned.",
+            ours(LINK),
+            rate(false),
+            rate(true)
+        ),
+        format!(
+            "**Failover.** When [a broker's host dies](benchmark-results.md#a-host-dies), \
+            Milena's records wait {} s longer than Kafka needs to elect new leaders. The other \
+            clients add {}, or {} with short timeouts.",
+            ours(DEAD_HOST),
+            waits(false),
+            waits(true)
+        ),
+        format!(
+            "**Starting a test cluster.** Three [embedded \
+            brokers](benchmark-results.md#the-embedded-broker-start) start and acknowledge a \
+            record in {} ms. Three Kafka brokers take {} s.",
+            ours(["broker-start", "in memory", "ms"]),
+            number(kafka_start_s)
+        ),
         losses(saved),
         met_targets(saved),
     ]
@@ -92,7 +132,8 @@ fn losses(saved: &Saved) -> String {
     let ahead = cells.iter().filter(|cell| cell.is_peer_ahead()).count();
     let mut areas = Vec::new();
     for (section, results) in &saved.sections {
-        for cell in comparison::cells(results, section.columns).iter().filter(|cell| cell.is_lost()) {
+        for cell in comparison::cells(results, section.columns).iter().filter(|cell| cell.is_lost())
+        {
             areas.push(area_of(section, cell));
         }
     }
@@ -104,7 +145,8 @@ fn losses(saved: &Saved) -> String {
         ),
     };
     format!(
-        "**Where Milena loses.** [Another client is ahead](benchmark-results.md#where-a-peer-is-ahead) in {ahead} of {} figures, {clearly}.",
+        "**Where Milena loses.** [Another client is \
+         ahead](benchmark-results.md#where-a-peer-is-ahead) in {ahead} of {} figures, {clearly}.",
         cells.len()
     )
 }

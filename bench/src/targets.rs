@@ -1,9 +1,12 @@
-//! The project's targets, each with the figure that was reached. All are ratios or counts within one run.
+//! The project's targets, each with the figure that was reached. All are ratios or counts within
+//! one run.
 
 use crate::comparison::{CPU, best, is_peer};
 use crate::results::{median, number, quantile};
 use crate::saved::Saved;
-use crate::sections::{KEYS_AND_LZ4, batches, dead_coordinator, dead_host, embedded, links, service};
+use crate::sections::{
+    KEYS_AND_LZ4, batches, dead_coordinator, dead_host, embedded, links, service,
+};
 use Bound::{AtLeast, AtMost};
 
 pub struct Target {
@@ -34,7 +37,8 @@ impl Target {
             AtLeast(limit) => format!("≥ {limit}"),
             AtMost(limit) => format!("≤ {limit}"),
         };
-        let reached = if self.reached.is_infinite() { "never".to_owned() } else { number(self.reached) };
+        let reached =
+            if self.reached.is_infinite() { "never".to_owned() } else { number(self.reached) };
         match self.is_met() {
             None => format!("{} | {bound} | not measured", self.figure),
             Some(true) => format!("{} | {bound} | {reached}", self.figure),
@@ -104,7 +108,8 @@ impl List<'_> {
         }
 
         let results = self.saved.results("service");
-        let quickest = best(results, service::ONE_TASK, "p50_ms", is_peer).map_or(f64::NAN, |peer| peer.1);
+        let quickest =
+            best(results, service::ONE_TASK, "p50_ms", is_peer).map_or(f64::NAN, |peer| peer.1);
         let latency = self.ours(service::ONE_TASK, "p50_ms") / quickest;
         self.add(service::ONE_TASK, "p50, × the best peer", AtMost(1.0), latency);
 
@@ -143,7 +148,9 @@ impl List<'_> {
         }
 
         self.section = "narrow-links";
-        for case in ["25 kB/s, produce", "25 kB/s, consume", "200 kB/s, produce", "200 kB/s, consume"] {
+        for case in
+            ["25 kB/s, produce", "25 kB/s, consume", "200 kB/s, produce", "200 kB/s, consume"]
+        {
             let failures = self.worst(case, "unfinished") + self.worst(case, "failed").max(0.0);
             self.add(case, "failed records and runs, worst round", AtMost(0.0), failures);
             self.add(
@@ -167,10 +174,16 @@ impl List<'_> {
             self.add(case, "s beyond the leader change", AtMost(0.5), self.ours(case, "late_s"));
         }
         self.section = "two-loops";
-        self.add("healthy partitions", "% of their rate", AtLeast(100.0), self.ours("two loops", "percent"));
+        self.add(
+            "healthy partitions",
+            "% of their rate",
+            AtLeast(100.0),
+            self.ours("two loops", "percent"),
+        );
         self.section = "narrow-links";
         let is_stuck = self.worst(links::NEW_ADDRESS, "unfinished") > 0.0;
-        let seconds = if is_stuck { f64::INFINITY } else { self.ours(links::NEW_ADDRESS, "resumed_s") };
+        let seconds =
+            if is_stuck { f64::INFINITY } else { self.ours(links::NEW_ADDRESS, "resumed_s") };
         self.add(links::NEW_ADDRESS, "s after the change", AtMost(2.0), seconds);
     }
 
@@ -178,6 +191,11 @@ impl List<'_> {
         self.section = "broker-start";
         let kafka = median(&self.values(embedded::KAFKA_START, "kafka", "ms"));
         let figure = "Kafka's time to the first acknowledgement, × ours";
-        self.add("three brokers in memory", figure, AtLeast(500.0), kafka / self.ours("in memory", "ms"));
+        self.add(
+            "three brokers in memory",
+            figure,
+            AtLeast(500.0),
+            kafka / self.ours("in memory", "ms"),
+        );
     }
 }

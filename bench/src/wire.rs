@@ -1,4 +1,5 @@
-//! A small blocking client. The benchmarks use it to observe the cluster independently of the measured clients.
+//! A small blocking client. The benchmarks use it to observe the cluster independently of the
+//! measured clients.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
@@ -9,9 +10,12 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use milena_protocol::messages::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest, DeleteTopicsRequest,
-    ElectLeadersRequest, FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic, MetadataResponse,
+    ElectLeadersRequest, FindCoordinatorRequest, MetadataRequest, MetadataRequestTopic,
+    MetadataResponse,
 };
-use milena_protocol::{Decoder, ErrorCode, Message as _, Request, decode_response_header, encode_request};
+use milena_protocol::{
+    Decoder, ErrorCode, Message as _, Request, decode_response_header, encode_request,
+};
 
 /// The timeout for connecting and for a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -116,7 +120,8 @@ impl View {
             .iter()
             .map(|broker| (broker.node_id, format!("{}:{}", broker.host, broker.port)));
         let found = response.topics.iter().find(|found| found.name.as_deref() == Some(topic));
-        let mut partitions: Vec<_> = found.into_iter().flat_map(|topic| &topic.partitions).collect();
+        let mut partitions: Vec<_> =
+            found.into_iter().flat_map(|topic| &topic.partitions).collect();
         partitions.sort_by_key(|partition| partition.partition_index);
         let partitions = partitions.into_iter().map(|partition| Partition {
             leader: partition.leader_id,
@@ -162,7 +167,10 @@ pub fn key_coordinated_by(
         }
         ensure!(start.elapsed() < WAIT_TIMEOUT, "broker {broker} is no coordinator");
         // After a fault, Kafka would return the broker's partitions only after minutes.
-        wire.ask(&ElectLeadersRequest { topic_partitions: None, ..Default::default() }, ELECT_LEADERS)?;
+        wire.ask(
+            &ElectLeadersRequest { topic_partitions: None, ..Default::default() },
+            ELECT_LEADERS,
+        )?;
         thread::sleep(POLL_INTERVAL);
     }
 }
@@ -187,7 +195,8 @@ impl Placement {
     }
 }
 
-/// Creates a topic, and waits until every broker in `bootstrap` reports all its replicas as in sync.
+/// Creates a topic, and waits until every broker in `bootstrap` reports all its replicas as in
+/// sync.
 ///
 /// # Errors
 /// The controller has rejected the request, or it takes longer than 90 s.
@@ -202,15 +211,29 @@ pub fn create_topic(bootstrap: &str, topic: &str, placement: &Placement) -> Resu
     };
     let assignments = (0..)
         .zip(assignments)
-        .map(|(partition_index, ids)| CreatableReplicaAssignment { partition_index, broker_ids: ids.clone() })
+        .map(|(partition_index, ids)| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids: ids.clone(),
+        })
         .collect();
     let name = topic.to_owned();
-    let new = CreatableTopic { name, num_partitions, replication_factor, assignments, ..Default::default() };
-    let request = CreateTopicsRequest { topics: vec![new], timeout_ms: 30_000, ..Default::default() };
+    let new = CreatableTopic {
+        name,
+        num_partitions,
+        replication_factor,
+        assignments,
+        ..Default::default()
+    };
+    let request =
+        CreateTopicsRequest { topics: vec![new], timeout_ms: 30_000, ..Default::default() };
     let response = controller(bootstrap, topic)?.ask(&request, CREATE_TOPICS)?;
     let result = response.topics.first().context("no answer for the topic")?;
     let why = result.error_message.as_deref().unwrap_or("no reason given");
-    ensure!(result.error_code == ErrorCode::NONE, "creating {topic}: {:?}, {why}", result.error_code);
+    ensure!(
+        result.error_code == ErrorCode::NONE,
+        "creating {topic}: {:?}, {why}",
+        result.error_code
+    );
     wait_until_whole(bootstrap, topic, placement.partitions())
 }
 
@@ -219,8 +242,11 @@ pub fn create_topic(bootstrap: &str, topic: &str, placement: &Placement) -> Resu
 /// # Errors
 /// The controller has rejected the request.
 pub fn delete_topic(bootstrap: &str, topic: &str) -> Result<()> {
-    let request =
-        DeleteTopicsRequest { topic_names: vec![topic.to_owned()], timeout_ms: 30_000, ..Default::default() };
+    let request = DeleteTopicsRequest {
+        topic_names: vec![topic.to_owned()],
+        timeout_ms: 30_000,
+        ..Default::default()
+    };
     let response = controller(bootstrap, topic)?.ask(&request, DELETE_TOPICS)?;
     let result = response.responses.first().context("no answer for the topic")?;
     ensure!(result.error_code == ErrorCode::NONE, "deleting {topic}: {:?}", result.error_code);
@@ -233,10 +259,14 @@ pub fn delete_topic(bootstrap: &str, topic: &str) -> Result<()> {
 /// It takes longer than 90 s.
 pub fn wait_until_whole(bootstrap: &str, topic: &str, partitions: usize) -> Result<()> {
     let until = Instant::now() + WAIT_TIMEOUT;
-    let whole =
-        |address: &str| -> Result<bool> { Ok(Wire::connect(address)?.view(topic)?.is_whole(partitions)) };
+    let whole = |address: &str| -> Result<bool> {
+        Ok(Wire::connect(address)?.view(topic)?.is_whole(partitions))
+    };
     while !bootstrap.split(',').all(|address| whole(address).unwrap_or(false)) {
-        ensure!(Instant::now() < until, "the replicas of {topic} were not whole within {WAIT_TIMEOUT:?}");
+        ensure!(
+            Instant::now() < until,
+            "the replicas of {topic} were not whole within {WAIT_TIMEOUT:?}"
+        );
         thread::sleep(POLL_INTERVAL);
     }
     Ok(())
@@ -253,16 +283,24 @@ fn controller(bootstrap: &str, topic: &str) -> Result<Wire> {
     bail!("no broker answers at {bootstrap}")
 }
 
-/// Waits until all partitions in `sick` have a leader other than `dead`, and returns the time. Asks one broker every 20 ms.
+/// Waits until all partitions in `sick` have a leader other than `dead`, and returns the time. Asks
+/// one broker every 20 ms.
 ///
 /// # Errors
 /// It takes longer than 90 s, or the broker does not respond.
-pub fn wait_for_leaders(wire: &mut Wire, topic: &str, sick: &[usize], dead: i32) -> Result<Instant> {
+pub fn wait_for_leaders(
+    wire: &mut Wire,
+    topic: &str,
+    sick: &[usize],
+    dead: i32,
+) -> Result<Instant> {
     let until = Instant::now() + WAIT_TIMEOUT;
     loop {
         let view = wire.view(topic)?;
         let moved = |&partition: &usize| {
-            view.partitions.get(partition).is_some_and(|found| found.leader >= 0 && found.leader != dead)
+            view.partitions
+                .get(partition)
+                .is_some_and(|found| found.leader >= 0 && found.leader != dead)
         };
         if sick.iter().all(moved) {
             return Ok(Instant::now());

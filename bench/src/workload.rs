@@ -29,7 +29,8 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn of_kafka(kafka: &RealKafka) -> Result<Self> {
-        let jvm = |id| Process::find("java", &kafka.log_dir(id).with_file_name("server.properties"));
+        let jvm =
+            |id| Process::find("java", &kafka.log_dir(id).with_file_name("server.properties"));
         Ok(Self {
             bootstrap: kafka.bootstrap(),
             processes: (1..=kafka.brokers()).map(jvm).collect::<Result<_>>()?,
@@ -44,10 +45,12 @@ impl Cluster {
     pub fn placed_topic(&self, placement: &Placement) -> Result<Topic> {
         let name = unique_name();
         wire::create_topic(&self.bootstrap, &name, placement)?;
-        let positions =
-            (0..placement.partitions() as i32).map(|id| (TopicPartition::new(&*name, id), 0)).collect();
+        let positions = (0..placement.partitions() as i32)
+            .map(|id| (TopicPartition::new(&*name, id), 0))
+            .collect();
         let topic = Topic { name, cluster: self.clone(), positions: Mutex::new(positions) };
-        // Kafka names a leader before that has the log. It could then refuse a producer's first batch, and accept the second.
+        // Kafka names a leader before that has the log. It could then refuse a producer's first
+        // batch, and accept the second.
         topic.read_new()?.expect(0)?;
         Ok(topic)
     }
@@ -67,7 +70,10 @@ pub struct Topic {
 impl Topic {
     /// Reads the records that have arrived since the last call.
     pub fn read_new(&self) -> Result<Found> {
-        Found::read(&self.cluster.bootstrap, &mut self.positions.lock().expect("no reader has panicked"))
+        Found::read(
+            &self.cluster.bootstrap,
+            &mut self.positions.lock().expect("no reader has panicked"),
+        )
     }
 
     pub fn read_new_transactions(&self) -> Result<Found> {
@@ -112,7 +118,8 @@ impl Contestant {
         clients.iter().map(|client| Self::new(*client, ROUNDS)).collect()
     }
 
-    /// Slow peers take most of the time, and no claim rests on them. The targets name franz-go, so it has all rounds.
+    /// Slow peers take most of the time, and no claim rests on them. The targets name franz-go, so
+    /// it has all rounds.
     pub fn screened(contestants: Vec<Self>) -> Vec<Self> {
         contestants
             .into_iter()
@@ -192,13 +199,22 @@ impl Workload {
         Ok(self.run(Task::Consume, topic, contestant)?.0)
     }
 
-    /// Returns the figures, and when the work was done. A producer's records are read back and counted.
-    pub fn run(&self, task: Task, topic: &Topic, contestant: &Contestant) -> Result<(Figures, Instant)> {
+    /// Returns the figures, and when the work was done. A producer's records are read back and
+    /// counted.
+    pub fn run(
+        &self,
+        task: Task,
+        topic: &Topic,
+        contestant: &Contestant,
+    ) -> Result<(Figures, Instant)> {
         let (figures, ended_at) = self.measure(task, topic, contestant)?;
         let records = figures.get("records");
         match task {
             Task::Consume | Task::Sink => {
-                ensure!(figures.get("bytes") == records * self.size as f64, "wrong values: {figures:?}")
+                ensure!(
+                    figures.get("bytes") == records * self.size as f64,
+                    "wrong values: {figures:?}"
+                )
             }
             _ => topic.read_new()?.expect(records as u64)?,
         }
@@ -209,7 +225,9 @@ impl Workload {
         let mut program =
             contestant.program(task).option("topic", &topic.name).option("records", self.records);
         program = match &self.tls {
-            None => program.option("bootstrap", self.proxy.as_ref().unwrap_or(&topic.cluster.bootstrap)),
+            None => {
+                program.option("bootstrap", self.proxy.as_ref().unwrap_or(&topic.cluster.bootstrap))
+            }
             Some((address, ca)) if contestant.client == Client::Milena => {
                 program.option("bootstrap", address).args([
                     "-Xsecurity.protocol=SSL",
@@ -223,7 +241,8 @@ impl Workload {
             Task::Consume if self.is_in_group => program.option("group", unique_name()),
             Task::Consume => program.option("partitions", self.partitions),
             Task::Sink => {
-                let database = self.database.as_ref().expect("the workload of a sink has a database");
+                let database =
+                    self.database.as_ref().expect("the workload of a sink has a database");
                 program
                     .option("group", unique_name())
                     .option("database", database)
@@ -233,11 +252,17 @@ impl Workload {
         }
     }
 
-    fn measure(&self, task: Task, topic: &Topic, contestant: &Contestant) -> Result<(Figures, Instant)> {
+    fn measure(
+        &self,
+        task: Task,
+        topic: &Topic,
+        contestant: &Contestant,
+    ) -> Result<(Figures, Instant)> {
         let before = topic.cluster.cpu_s()?;
         let ended = self.program(task, topic, contestant).run()?;
         let mut figures = ended.figures()?;
-        let records = figures.get(if matches!(task, Task::Consume | Task::Sink) { "consumed" } else { "ok" });
+        let records =
+            figures.get(if matches!(task, Task::Consume | Task::Sink) { "consumed" } else { "ok" });
         ensure!(records >= self.records as f64, "{records} of {} records", self.records);
         figures.set("records", records);
         figures.set("broker_cpu_us", (topic.cluster.cpu_s()? - before) * 1e6 / records);

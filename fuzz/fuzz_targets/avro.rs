@@ -1,4 +1,5 @@
-//! Parses a writer's and a reader's Avro schema, and reads a payload with them: as JSON, and into a serde type.
+//! Parses a writer's and a reader's Avro schema, and reads a payload with them: as JSON, and into a
+//! serde type.
 
 #![no_main]
 
@@ -14,6 +15,7 @@ fuzz_target!(|data: &[u8]| {
     let reader = ParsedSchema::parse(Format::Avro, reader, &[]).ok();
     for payload in schemas::convert(&writer, payload) {
         let _ = writer.read_avro::<Value>(&payload, None);
-        let _ = writer.read_avro::<serde::de::IgnoredAny>(&payload, Some(reader.as_ref().unwrap_or(&writer)));
+        let _ = writer
+            .read_avro::<serde::de::IgnoredAny>(&payload, Some(reader.as_ref().unwrap_or(&writer)));
     }
 });

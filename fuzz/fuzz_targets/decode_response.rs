@@ -1,4 +1,5 @@
-//! Decodes a complete response. The first two bytes of the input select the type and version of the request.
+//! Decodes a complete response. The first two bytes of the input select the type and version of the
+//! request.
 
 #![no_main]
 

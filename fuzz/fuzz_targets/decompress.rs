@@ -1,4 +1,5 @@
-//! Decompresses arbitrary bytes. The first byte selects the codec. Then compresses the result and decompresses it again.
+//! Decompresses arbitrary bytes. The first byte selects the codec. Then compresses the result and
+//! decompresses it again.
 
 #![no_main]
 

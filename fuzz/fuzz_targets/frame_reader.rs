@@ -1,4 +1,5 @@
-//! Reads frames from a stream that arrives in pieces. The result must not depend on the pieces, and the memory must stay limited.
+//! Reads frames from a stream that arrives in pieces. The result must not depend on the pieces, and
+//! the memory must stay limited.
 
 #![no_main]
 

@@ -1,6 +1,8 @@
-//! The login of a connection, one frame in each line. Nothing but ApiVersions is served without a credential, and the user never changes.
+//! The login of a connection, one frame in each line. Nothing but ApiVersions is served without a
+//! credential, and the user never changes.
 //!
-//! A line is a SaslHandshake after `0` or `1` (its version), a SaslAuthenticate after `A`, and else raw. `~` stands for byte 0, `^` for 1.
+//! A line is a SaslHandshake after `0` or `1` (its version), a SaslAuthenticate after `A`, and else
+//! raw. `~` stands for byte 0, `^` for 1.
 
 #![no_main]
 
@@ -33,8 +35,9 @@ struct OneUser;
 
 impl CredentialStore for OneUser {
     fn credential(&self, user: &str, hash: Hash) -> Option<ScramCredential> {
-        (user == "a")
-            .then(|| ScramCredential::new(ScramKeys::from_salted_password(hash, b"unknown"), b"salt", 4096))
+        (user == "a").then(|| {
+            ScramCredential::new(ScramKeys::from_salted_password(hash, b"unknown"), b"salt", 4096)
+        })
     }
 
     fn decoy_key(&self) -> SecretBytes {
@@ -74,11 +77,15 @@ fuzz_target!(|data: &[u8]| {
         let was_logged_in = authenticator.user().is_some();
         match authenticator.receive(&frame, &context) {
             LoginStep::Fail { .. } | LoginStep::Close(_) => has_failed = true,
-            LoginStep::Serve => assert!(!has_failed && (was_logged_in || frame.starts_with(&[0, 18]))),
+            LoginStep::Serve => {
+                assert!(!has_failed && (was_logged_in || frame.starts_with(&[0, 18])))
+            }
             _ => assert!(!has_failed),
         }
         if let Some(user) = authenticator.user() {
-            assert!(was_logged_in || frame.windows(5).any(|part| part == b"right" || part == b"auth="));
+            assert!(
+                was_logged_in || frame.windows(5).any(|part| part == b"right" || part == b"auth=")
+            );
             assert_eq!(first_user.get_or_insert_with(|| user.to_owned()), user);
         }
     }

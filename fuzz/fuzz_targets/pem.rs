@@ -3,8 +3,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use milena_server_security::subject_of;
 use milena_security::tls::SslSettings;
+use milena_server_security::subject_of;
 
 fuzz_target!(|data: &[u8]| {
     let mut ssl = SslSettings::default();

@@ -1,10 +1,13 @@
-//! Reads consecutive record batches, as in a fetch response or a segment, with all functions that read or rewrite them.
+//! Reads consecutive record batches, as in a fetch response or a segment, with all functions that
+//! read or rewrite them.
 
 #![no_main]
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use milena_protocol::records::{AnyRecordBatches, BatchBuilder, RecordBatches, Seal, reseal, split};
+use milena_protocol::records::{
+    AnyRecordBatches, BatchBuilder, RecordBatches, Seal, reseal, split,
+};
 
 const LIMIT: usize = 1 << 20;
 
@@ -19,7 +22,8 @@ fuzz_target!(|data: &[u8]| {
         let Ok(records) = batch.records(LIMIT) else { continue };
         let records: Vec<_> = records.flatten().collect();
 
-        // Write the records again and read them. Only the offsets may differ, because they start at 0.
+        // Write the records again and read them. Only the offsets may differ, because they start
+        // at 0.
         let mut builder = BatchBuilder::new(Vec::new());
         for record in &records {
             builder.append_record(record);

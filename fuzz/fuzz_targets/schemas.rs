@@ -18,7 +18,8 @@ pub fn split(data: &[u8]) -> Option<(&str, &str, &[u8])> {
     Some((first, second, payload))
 }
 
-/// Reads the payload as a record and as JSON. What the encoder writes, the decoder must read, unless it exceeds a limit.
+/// Reads the payload as a record and as JSON. What the encoder writes, the decoder must read,
+/// unless it exceeds a limit.
 ///
 /// Returns the payloads, for more checks.
 pub fn convert(schema: &ParsedSchema, payload: &[u8]) -> Vec<Vec<u8>> {
@@ -53,8 +54,8 @@ pub fn convert(schema: &ParsedSchema, payload: &[u8]) -> Vec<Vec<u8>> {
 fn decode(decoder: &JsonDecoder, payload: &[u8]) -> Result<Vec<u8>> {
     let (mut record, mut out) = (ConsumerRecord::new("t", 0, 0), Vec::new());
     record.value = Some(payload.to_vec().into());
-    let poll =
-        pin!(decoder.decode(&record, Part::Value, &mut out)).poll(&mut Context::from_waker(Waker::noop()));
+    let poll = pin!(decoder.decode(&record, Part::Value, &mut out))
+        .poll(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(result) = poll else { panic!("a local decoder waits") };
     result?;
     assert!(!out.contains(&b'\n'));

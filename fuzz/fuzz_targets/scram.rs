@@ -1,4 +1,5 @@
-//! SCRAM messages of both sides, one in each line. A server without the keys must never convince the client.
+//! SCRAM messages of both sides, one in each line. A server without the keys must never convince
+//! the client.
 
 #![no_main]
 

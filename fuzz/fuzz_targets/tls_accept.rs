@@ -1,20 +1,24 @@
-//! The TLS handshake of a listener that demands a certificate. It must never complete, because the client has one of another CA.
+//! The TLS handshake of a listener that demands a certificate. It must never complete, because the
+//! client has one of another CA.
 //!
-//! The input is sent as it is, and then used to damage the messages of a real client: two bytes for a position, one to flip its bits.
+//! The input is sent as it is, and then used to damage the messages of a real client: two bytes for
+//! a position, one to flip its bits.
 
 #![no_main]
 
 use std::sync::{Arc, LazyLock};
 
 use libfuzzer_sys::fuzz_target;
-use milena_server_security::{CertificateAuthority, ListenerSettings, ServerTls};
 use milena_security::tls::{SslSettings, server_name};
+use milena_server_security::{CertificateAuthority, ListenerSettings, ServerTls};
 use rustls::{ClientConfig, ClientConnection, Connection, ServerConnection};
 
 static ENDS: LazyLock<(ServerTls, [Arc<ClientConfig>; 2])> = LazyLock::new(|| {
-    let (ca, other_ca) = (CertificateAuthority::new().unwrap(), CertificateAuthority::new().unwrap());
+    let (ca, other_ca) =
+        (CertificateAuthority::new().unwrap(), CertificateAuthority::new().unwrap());
     let ssl = |issuer: &CertificateAuthority, version| {
-        let (mut ssl, identity) = (SslSettings::default(), issuer.issue("CN=a", &["localhost"]).unwrap());
+        let (mut ssl, identity) =
+            (SslSettings::default(), issuer.issue("CN=a", &["localhost"]).unwrap());
         ssl.set("ssl.keystore.key", identity.key.expose()).unwrap();
         ssl.set("ssl.keystore.certificate.chain", &identity.certificate).unwrap();
         ssl.set("ssl.truststore.certificates", ca.certificate()).unwrap();
@@ -48,15 +52,21 @@ fuzz_target!(|data: &[u8]| {
     let accept = || Connection::from(ServerConnection::new(listener.config()).unwrap());
     exchange(&mut accept(), data);
 
-    let mut client =
-        ClientConnection::new(Arc::clone(&clients[data.len() % 2]), server_name("localhost").unwrap())
-            .unwrap()
-            .into();
+    let mut client = ClientConnection::new(
+        Arc::clone(&clients[data.len() % 2]),
+        server_name("localhost").unwrap(),
+    )
+    .unwrap()
+    .into();
     let (mut server, mut reply) = (accept(), Vec::new());
     for flight in 0..2 {
         let mut sent = exchange(&mut client, &reply);
-        for &[high, low, bits] in data.as_chunks::<3>().0.iter().filter(|[high, ..]| high >> 7 == flight) {
-            if let Some(position) = usize::from(u16::from_be_bytes([high, low])).checked_rem(sent.len()) {
+        for &[high, low, bits] in
+            data.as_chunks::<3>().0.iter().filter(|[high, ..]| high >> 7 == flight)
+        {
+            if let Some(position) =
+                usize::from(u16::from_be_bytes([high, low])).checked_rem(sent.len())
+            {
                 sent[position] ^= bits;
             }
         }

@@ -1,5 +1,6 @@
-//! Compares this crate's zstd with the C library in both directions. `.ci/run` compiles no C code, so run it by hand: `cargo test --release
-//! --manifest-path fuzz/Cargo.toml --test zstd_against_c`. Set `PROPTEST_CASES=100000` for a longer run.
+//! Compares this crate's zstd with the C library in both directions. `.ci/run` compiles no C code,
+//! so run it by hand: `cargo test --release --manifest-path fuzz/Cargo.toml --test
+//! zstd_against_c`. Set `PROPTEST_CASES=100000` for a longer run.
 
 use milena_protocol::records::Compression::Zstd;
 use milena_protocol::records::compression::{compress, decompress};
@@ -28,7 +29,8 @@ proptest! {
         prop_assert_eq!(out, content);
     }
 
-    /// Our decoder may reject more than the C library, but must not accept what C rejects, and must return the same data.
+    /// Our decoder may reject more than the C library, but must not accept what C rejects, and must
+    /// return the same data.
     #[test]
     fn damaged_frames_read_as_c_reads_them(
         content in content(),
@@ -58,11 +60,13 @@ fn by_c(content: &[u8], level: i32, checksum: bool, size: bool) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// Random bytes, repeated bytes, repeated parts and text in any order, with a size of up to a few blocks of 128 KiB.
+/// Random bytes, repeated bytes, repeated parts and text in any order, with a size of up to a few
+/// blocks of 128 KiB.
 fn content() -> impl Strategy<Value = Vec<u8>> {
     let noise = vec(any::<u8>(), 0..5000);
     let run = (any::<u8>(), 0usize..200_000).prop_map(|(byte, length)| vec![byte; length]);
-    let repetition = (vec(any::<u8>(), 1..100), 1usize..2000).prop_map(|(piece, times)| piece.repeat(times));
+    let repetition =
+        (vec(any::<u8>(), 1..100), 1usize..2000).prop_map(|(piece, times)| piece.repeat(times));
     let text = vec((0u64..1000, 0u32..50), 0..2000).prop_map(|lines| {
         lines
             .iter()

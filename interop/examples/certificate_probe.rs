@@ -1,6 +1,8 @@
-//! Milena's side of `chains/compare.py`. Each line of the input names a check, and gets the line `ok USER_IN_HEX` or `refused REASON`.
+//! Milena's side of `chains/compare.py`. Each line of the input names a check, and gets the line
+//! `ok USER_IN_HEX` or `refused REASON`.
 //!
-//! Each check is a real handshake with a peer that presents `chain.pem` and has `key.pem`. The files are in the working directory.
+//! Each check is a real handshake with a peer that presents `chain.pem` and has `key.pem`. The
+//! files are in the working directory.
 
 use std::io::{self, Write};
 use std::net::TcpListener;
@@ -41,8 +43,11 @@ fn peer_identity() -> Result<Arc<SingleCertAndKey>> {
 }
 
 fn peer_server() -> Result<ServerConnection> {
-    let builder = ServerConfig::builder_with_provider(provider()?).with_safe_default_protocol_versions()?;
-    Ok(ServerConnection::new(Arc::new(builder.with_no_client_auth().with_cert_resolver(peer_identity()?)))?)
+    let builder =
+        ServerConfig::builder_with_provider(provider()?).with_safe_default_protocol_versions()?;
+    Ok(ServerConnection::new(Arc::new(
+        builder.with_no_client_auth().with_cert_resolver(peer_identity()?),
+    ))?)
 }
 
 /// Returns the user as which a broker logs the peer in.
@@ -76,7 +81,8 @@ fn check_server_with_rdkafka() -> Result<()> {
         .set("ssl.endpoint.identification.algorithm", "none")
         .set("ssl.ca.location", "folder")
         .create()?;
-    let server = thread::spawn(move || anyhow::Ok(peer_server()?.complete_io(&mut listener.accept()?.0)?));
+    let server =
+        thread::spawn(move || anyhow::Ok(peer_server()?.complete_io(&mut listener.accept()?.0)?));
     while !server.is_finished() {
         let _never_answered = consumer.fetch_metadata(None, Duration::from_millis(10));
     }

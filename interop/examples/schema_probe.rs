@@ -1,7 +1,9 @@
-//! Milena's side of `schema-registry/compare.py`. Each line of the input is a request, and gets one line of output.
+//! Milena's side of `schema-registry/compare.py`. Each line of the input is a request, and gets one
+//! line of output.
 //!
-//! A request has `format` and `schema`, and then `json` to encode, or `data` in hex to print and to encode again. For Avro, the data is
-//! also read through serde, with the schema in `reader` if there is one.
+//! A request has `format` and `schema`, and then `json` to encode, or `data` in hex to print and to
+//! encode again. For Avro, the data is also read through serde, with the schema in `reader` if
+//! there is one.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -28,7 +30,9 @@ async fn main() -> Result<()> {
     let mut last_schema = None;
     for line in io::stdin().lines() {
         let mut response = json!({});
-        if let Err(error) = respond(serde_json::from_str(&line?)?, &mut last_schema, &mut response).await {
+        if let Err(error) =
+            respond(serde_json::from_str(&line?)?, &mut last_schema, &mut response).await
+        {
             response["error"] = error.to_string().into();
         }
         writeln!(io::stdout(), "{response}")?;
@@ -36,10 +40,16 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-async fn respond(request: Request, last: &mut Option<JsonEncoder>, response: &mut Value) -> Result<()> {
+async fn respond(
+    request: Request,
+    last: &mut Option<JsonEncoder>,
+    response: &mut Value,
+) -> Result<()> {
     let encoder = match last.take().filter(|last| last.schema().text() == request.schema) {
         Some(encoder) => encoder,
-        None => JsonEncoder::local(ParsedSchema::parse(request.format, &request.schema, &[])?, None)?,
+        None => {
+            JsonEncoder::local(ParsedSchema::parse(request.format, &request.schema, &[])?, None)?
+        }
     };
     let encoder = last.insert(encoder);
     response["example"] = encoder.example().into();
@@ -48,13 +58,17 @@ async fn respond(request: Request, last: &mut Option<JsonEncoder>, response: &mu
         let data = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16));
         let data = data.collect::<Result<Vec<_>, _>>()?;
         if request.format == Format::Avro {
-            let reader =
-                request.reader.map(|text| ParsedSchema::parse(Format::Avro, &text, &[])).transpose()?;
+            let reader = request
+                .reader
+                .map(|text| ParsedSchema::parse(Format::Avro, &text, &[]))
+                .transpose()?;
             response["value"] = encoder.schema().read_avro::<Typed>(&data, reader.as_ref())?.0;
         }
         let (mut record, printed) = (ConsumerRecord::new("t", 0, 0), json.insert(Vec::new()));
         record.value = Some(data.into());
-        JsonDecoder::local(encoder.schema().clone(), None)?.decode(&record, Part::Value, printed).await?;
+        JsonDecoder::local(encoder.schema().clone(), None)?
+            .decode(&record, Part::Value, printed)
+            .await?;
         response["printed"] = str::from_utf8(printed)?.into();
     }
     if let Some(json) = json {

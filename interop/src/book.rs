@@ -1,4 +1,5 @@
-//! The Rust samples of README.md and of the book are doc tests. A published crate cannot include these files.
+//! The Rust samples of README.md and of the book are doc tests. A published crate cannot include
+//! these files.
 
 #[doc = include_str!("../../README.md")]
 struct Readme;

@@ -12,8 +12,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Runs "$@". Kills it when it reads a line, or when the test process has ended for any reason, because then the pipe is closed and `read`
-/// returns. After `keep`, the data folder $1 stays for the next start.
+/// Runs "$@". Kills it when it reads a line, or when the test process has ended for any reason,
+/// because then the pipe is closed and `read` returns. After `keep`, the data folder $1 stays for
+/// the next start.
 const GUARD: &str = r#"
 data=$1
 shift
@@ -68,8 +69,13 @@ impl Broker {
         let mut output = BufReader::new(guard.stdout.take().context("the broker's output")?);
         let mut line = String::new();
         output.read_line(&mut line).context("cannot read the process id of the broker")?;
-        let pid = line.trim().strip_prefix("pid ").and_then(|pid| pid.parse().ok()).and_then(Pid::from_raw);
-        let pid = pid.with_context(|| format!("invalid process id of the broker: `{}`", line.trim()))?;
+        let pid = line
+            .trim()
+            .strip_prefix("pid ")
+            .and_then(|pid| pid.parse().ok())
+            .and_then(Pid::from_raw);
+        let pid =
+            pid.with_context(|| format!("invalid process id of the broker: `{}`", line.trim()))?;
         let state = Arc::default();
         listen(output, Arc::clone(&state));
         Ok(Self { guard, lifeline, pid, state })
@@ -86,7 +92,8 @@ impl Broker {
                 "the broker did not start within {timeout:?}. Its output:\n{}",
                 state.output()
             );
-            (state, _) = self.state.1.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner);
+            (state, _) =
+                self.state.1.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner);
         }
         ensure!(!state.ended, "the broker has exited. Its output:\n{}", state.output());
         Ok(())
@@ -97,7 +104,8 @@ impl Broker {
         self.state().is_id_in_use
     }
 
-    /// Fails if the process has exited. A fault needs a running broker, or a crash would pass for that fault.
+    /// Fails if the process has exited. A fault needs a running broker, or a crash would pass for
+    /// that fault.
     pub(crate) fn ensure_running(&self) -> Result<()> {
         let state = self.state();
         ensure!(!state.ended, "the broker has exited. Its output:\n{}", state.output());
@@ -107,7 +115,8 @@ impl Broker {
     /// Sends the process a signal.
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
         self.ensure_running()?;
-        kill_process(self.pid, signal).with_context(|| format!("cannot send {signal:?} to the broker"))
+        kill_process(self.pid, signal)
+            .with_context(|| format!("cannot send {signal:?} to the broker"))
     }
 
     /// Shuts the broker down (SIGTERM) and waits until it has ended. The data stays.
@@ -152,11 +161,13 @@ impl State {
 
 fn listen(output: BufReader<ChildStdout>, state: Arc<(Mutex<State>, Condvar)>) {
     thread::spawn(move || {
-        // Invalid UTF-8 in the log must not end the loop. Otherwise, the broker would block on its full pipe.
+        // Invalid UTF-8 in the log must not end the loop. Otherwise, the broker would block on its
+        // full pipe.
         for line in output.split(b'\n').map_while(Result::ok) {
             let line = String::from_utf8_lossy(&line).into_owned();
             let mut state_now = state.0.lock().unwrap_or_else(PoisonError::into_inner);
-            state_now.started |= line.ends_with(" started") && STARTED.iter().any(|text| line.contains(text));
+            state_now.started |=
+                line.ends_with(" started") && STARTED.iter().any(|text| line.contains(text));
             state_now.is_id_in_use |= line.contains("NodeExistsException");
             state_now.tail.push_back(line);
             if state_now.tail.len() > TAIL {

@@ -1,5 +1,6 @@
-//! Clients in other languages: kafka-python, kafkajs, franz-go, librdkafka. Their programs are in `interop/clients`. The first use installs their
-//! dependencies under target/, with pip, npm and Go, in the versions that the files there contain.
+//! Clients in other languages: kafka-python, kafkajs, franz-go, librdkafka. Their programs are in
+//! `interop/clients`. The first use installs their dependencies under target/, with pip, npm and
+//! Go, in the versions that the files there contain.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -29,9 +30,10 @@ pub enum Client {
 }
 
 impl Client {
-    /// Starts the program of the client. `produce BOOTSTRAP TOPIC` reads numbers, and prints `acked PARTITION OFFSET NUMBER`. `consume
-    /// BOOTSTRAP TOPIC GROUP` prints `consumed PARTITION OFFSET NUMBER` until its input ends. Returns `None` and prints the reason if the
-    /// client cannot be installed.
+    /// Starts the program of the client. `produce BOOTSTRAP TOPIC` reads numbers, and prints
+    /// `acked PARTITION OFFSET NUMBER`. `consume BOOTSTRAP TOPIC GROUP` prints
+    /// `consumed PARTITION OFFSET NUMBER` until its input ends. Returns `None` and prints the
+    /// reason if the client cannot be installed.
     ///
     /// # Errors
     /// If the program cannot be started.
@@ -42,12 +44,16 @@ impl Client {
         self.start_with(arguments, &[])
     }
 
-    /// Like [`start`](Self::start), with environment variables. `KAFKA_CA` (a file), `KAFKA_MECHANISM`, `KAFKA_USER` and `KAFKA_PASSWORD`
-    /// make the client use SASL_SSL.
+    /// Like [`start`](Self::start), with environment variables. `KAFKA_CA` (a file),
+    /// `KAFKA_MECHANISM`, `KAFKA_USER` and `KAFKA_PASSWORD` make the client use SASL_SSL.
     ///
     /// # Errors
     /// If the program cannot be started.
-    pub fn start_with(self, arguments: &[&str], environment: &[(&str, &str)]) -> Result<Option<Program>> {
+    pub fn start_with(
+        self,
+        arguments: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Result<Option<Program>> {
         match self.installed() {
             Ok(folder) => {
                 let mut command = self.command(folder);
@@ -86,18 +92,20 @@ impl Client {
             }
             Self::KafkaJs => {
                 let mut node = Command::new("node");
-                node.env("NODE_PATH", folder.join("node_modules")).arg(self.source().join("client.js"));
+                node.env("NODE_PATH", folder.join("node_modules"))
+                    .arg(self.source().join("client.js"));
                 node
             }
             Self::FranzGo => Command::new(folder.join("client")),
         }
     }
 
-    /// The folder with the dependencies. They are installed once per process. The error has the reason.
+    /// The folder with the dependencies. They are installed once per process. The error has the
+    /// reason.
     fn installed(self) -> Result<&'static Path, &'static str> {
         static PREPARED: [OnceLock<Result<PathBuf, String>>; 5] = [const { OnceLock::new() }; 5];
-        let installed =
-            PREPARED[self as usize].get_or_init(|| self.install().map_err(|error| format!("{error:#}")));
+        let installed = PREPARED[self as usize]
+            .get_or_init(|| self.install().map_err(|error| format!("{error:#}")));
         installed.as_deref().map_err(String::as_str)
     }
 
@@ -109,30 +117,48 @@ impl Client {
         if self == Self::FranzGo {
             // Go recognizes changes itself.
             let mut go = Command::new("go");
-            go.current_dir(&source).env("CGO_ENABLED", "0").args(["build", "-o"]).arg(folder.join("client"));
+            go.current_dir(&source)
+                .env("CGO_ENABLED", "0")
+                .args(["build", "-o"])
+                .arg(folder.join("client"));
             return prepare(go.arg(".")).map(|()| folder);
         }
         if folder.is_dir() {
             return Ok(folder);
         }
         let parent = folder.parent().context("the folder of the client has no parent")?;
-        std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+        std::fs::create_dir_all(parent)
+            .with_context(|| format!("cannot create {}", parent.display()))?;
         let own = tempfile::Builder::new()
             .prefix("incomplete-")
             .tempdir_in(parent)
             .context("cannot create a folder")?;
         if matches!(self, Self::KafkaPython | Self::Librdkafka | Self::ConfluentSerializers) {
             let mut pip = Command::new("python3");
-            pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--target"]);
+            pip.args([
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--disable-pip-version-check",
+                "--target",
+            ]);
             prepare(pip.arg(own.path()).arg("--requirement").arg(source.join("requirements.txt")))?;
         } else {
             for name in ["package.json", "package-lock.json"] {
-                std::fs::copy(source.join(name), own.path().join(name)).with_context(|| name.to_owned())?;
+                std::fs::copy(source.join(name), own.path().join(name))
+                    .with_context(|| name.to_owned())?;
             }
             let mut npm = Command::new("npm");
-            prepare(npm.current_dir(own.path()).args(["ci", "--silent", "--no-audit", "--no-fund"]))?;
+            prepare(npm.current_dir(own.path()).args([
+                "ci",
+                "--silent",
+                "--no-audit",
+                "--no-fund",
+            ]))?;
         }
-        // Another test binary may install the same client. The rename makes the folder visible only when it is complete.
+        // Another test binary may install the same client. The rename makes the folder visible only
+        // when it is complete.
         let moved = std::fs::rename(own.keep(), &folder);
         ensure!(
             moved.is_ok() || folder.is_dir(),
@@ -150,13 +176,16 @@ impl Client {
             Self::FranzGo => "go.sum",
         };
         let content = std::fs::read_to_string(self.source().join(manifest)).context(manifest)?;
-        let version =
-            content.bytes().fold(0u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
-        let repository =
-            Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the crate is not in a repository")?;
-        let target =
-            std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository.join("target"), PathBuf::from);
-        let clients = std::path::absolute(target).context("cannot find the target folder")?.join("clients");
+        let version = content
+            .bytes()
+            .fold(0u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        let repository = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .parent()
+            .context("the crate is not in a repository")?;
+        let target = std::env::var_os("CARGO_TARGET_DIR")
+            .map_or_else(|| repository.join("target"), PathBuf::from);
+        let clients =
+            std::path::absolute(target).context("cannot find the target folder")?.join("clients");
         Ok(clients.join(format!("{}-{version:08x}", self.name())))
     }
 }

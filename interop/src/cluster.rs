@@ -21,8 +21,9 @@ const FORMAT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Another process may take a port before Kafka uses it.
 const ATTEMPTS: usize = 3;
 
-/// A real Apache Kafka with brokers 1 to N on 127.0.0.1. Each broker is also a controller, or before Kafka 3.3 there is a ZooKeeper.
-/// The brokers are killed and their data is removed when this is dropped, and when the test process ends for any reason.
+/// A real Apache Kafka with brokers 1 to N on 127.0.0.1. Each broker is also a controller, or
+/// before Kafka 3.3 there is a ZooKeeper. The brokers are killed and their data is removed when
+/// this is dropped, and when the test process ends for any reason.
 #[derive(Debug)]
 pub struct RealKafka {
     version: String,
@@ -52,18 +53,21 @@ pub struct Builder {
     properties: BTreeMap<String, String>,
     /// The security protocols of further listeners, by name.
     listeners: BTreeMap<String, String>,
-    /// The addresses that the brokers advertise instead of the real ones, by the name of the listener.
+    /// The addresses that the brokers advertise instead of the real ones, by the name of the
+    /// listener.
     advertised: BTreeMap<String, Vec<String>>,
     /// `None` for a quick start.
     jvm: Option<Vec<String>>,
 }
 
 impl RealKafka {
-    /// Creates a builder for a cluster with one broker. Its version is that of the variable `MILENA_KAFKA_VERSION`, or else 4.4.0.
+    /// Creates a builder for a cluster with one broker. Its version is that of the variable
+    /// `MILENA_KAFKA_VERSION`, or else 4.4.0.
     #[must_use]
     pub fn builder() -> Builder {
         Builder {
-            version: std::env::var("MILENA_KAFKA_VERSION").unwrap_or_else(|_| jars::VERSION.to_owned()),
+            version: std::env::var("MILENA_KAFKA_VERSION")
+                .unwrap_or_else(|_| jars::VERSION.to_owned()),
             brokers: 1,
             properties: BTreeMap::new(),
             listeners: BTreeMap::new(),
@@ -72,16 +76,19 @@ impl RealKafka {
         }
     }
 
-    /// Starts a cluster of `brokers`. Returns `None` and prints the reason if Kafka cannot run here.
+    /// Starts a cluster of `brokers`. Returns `None` and prints the reason if Kafka cannot run
+    /// here.
     ///
     /// # Panics
-    /// If the cluster does not start although Java and the jars exist. With `MILENA_REQUIRE_KAFKA=1`, also if they do not exist.
+    /// If the cluster does not start although Java and the jars exist. With
+    /// `MILENA_REQUIRE_KAFKA=1`, also if they do not exist.
     #[must_use]
     pub fn start_or_skip(brokers: usize) -> Option<Self> {
         Self::builder().brokers(brokers).start_or_skip()
     }
 
-    /// The cluster of `brokers` that all tests of this process share. Tests that stop brokers must start their own cluster.
+    /// The cluster of `brokers` that all tests of this process share. Tests that stop brokers must
+    /// start their own cluster.
     ///
     /// # Panics
     /// See [`start_or_skip`](Self::start_or_skip).
@@ -102,7 +109,8 @@ impl RealKafka {
         is_before(&self.version, release)
     }
 
-    /// Like [`is_before`](Self::is_before), for a test that needs this release. Prints that the test is skipped.
+    /// Like [`is_before`](Self::is_before), for a test that needs this release. Prints that the
+    /// test is skipped.
     #[must_use]
     pub fn is_too_old_for(&self, release: &str) -> bool {
         if self.is_before(release) {
@@ -179,7 +187,8 @@ impl RealKafka {
         broker.kill()
     }
 
-    /// Stops broker `id` with a controlled shutdown (SIGTERM) and waits until it has ended. The data stays.
+    /// Stops broker `id` with a controlled shutdown (SIGTERM) and waits until it has ended. The
+    /// data stays.
     ///
     /// # Errors
     /// If the broker is not running, or does not end.
@@ -234,7 +243,9 @@ impl RealKafka {
 
     fn node(&self, id: usize) -> &Node {
         let node = id.checked_sub(1).and_then(|at| self.nodes.get(at));
-        node.unwrap_or_else(|| panic!("the cluster has no broker {id}, only 1 to {}", self.nodes.len()))
+        node.unwrap_or_else(|| {
+            panic!("the cluster has no broker {id}, only 1 to {}", self.nodes.len())
+        })
     }
 }
 
@@ -273,7 +284,8 @@ impl Builder {
         self
     }
 
-    /// Lets the brokers advertise these addresses, one for each, for a listener from [`listener`](Self::listener).
+    /// Lets the brokers advertise these addresses, one for each, for a listener from
+    /// [`listener`](Self::listener).
     #[must_use]
     pub fn advertise(mut self, listener: &str, addresses: &[String]) -> Self {
         self.advertised.insert(listener.to_owned(), addresses.to_vec());
@@ -292,7 +304,8 @@ impl Builder {
     /// # Errors
     /// If Java or the jars are missing, or a broker does not start. The error then has its output.
     pub fn start(&self) -> Result<RealKafka> {
-        let is_port_in_use = |error: &anyhow::Error| format!("{error:#}").contains("Address already in use");
+        let is_port_in_use =
+            |error: &anyhow::Error| format!("{error:#}").contains("Address already in use");
         for _ in 1..ATTEMPTS {
             match self.start_once() {
                 Err(error) if is_port_in_use(&error) => {}
@@ -333,28 +346,40 @@ impl Builder {
             let properties = home.join("server.properties");
             let java = self.java(classpath, "kafka.Kafka", &[&properties.display().to_string()]);
             let listeners = self.listeners.keys().cloned().zip(&mut further_ports).collect();
-            let node =
-                Node { port, controller_port, listeners, java, folder: home, broker: Mutex::new(None) };
+            let node = Node {
+                port,
+                controller_port,
+                listeners,
+                java,
+                folder: home,
+                broker: Mutex::new(None),
+            };
             let text = self.server_properties(id, &node, controller_port, controller_ports);
             std::fs::write(&properties, text).context("cannot write server.properties")?;
             nodes.push(node);
         }
         let zookeeper = if self.needs_zookeeper() {
-            // No broker listens as a controller, so this port is free. The brokers wait until ZooKeeper has started.
+            // No broker listens as a controller, so this port is free. The brokers wait until
+            // ZooKeeper has started.
             let (port, data) = (controller_ports[0].to_string(), folder.path().join("zookeeper"));
             let class = "org.apache.zookeeper.server.ZooKeeperServerMain";
             let mut java = self.java(classpath, class, &[&port, &data.display().to_string()]);
             java.splice(
                 1..1,
-                ["-Dzookeeper.admin.enableServer=false", "-Dzookeeper.forceSync=no"].map(str::to_owned),
+                ["-Dzookeeper.admin.enableServer=false", "-Dzookeeper.forceSync=no"]
+                    .map(str::to_owned),
             );
             Some(Broker::spawn(&java, &data)?)
         } else {
             on_each(&nodes, |node| self.format(classpath, &cluster_id, &node.folder))?;
             None
         };
-        let kafka =
-            RealKafka { version: self.version.clone(), nodes, _zookeeper: zookeeper, _folder: folder };
+        let kafka = RealKafka {
+            version: self.version.clone(),
+            nodes,
+            _zookeeper: zookeeper,
+            _folder: folder,
+        };
         let ids: Vec<usize> = (1..=self.brokers).collect();
         on_each(&ids, |&id| kafka.start(id))?;
         Ok(kafka)
@@ -368,7 +393,8 @@ impl Builder {
         let mut java = vec!["java".to_owned()];
         match &self.jvm {
             Some(options) => java.extend_from_slice(options),
-            None => java.extend(jvm::quick_start(&self.version).into_iter().chain(["-Xmx512m".to_owned()])),
+            None => java
+                .extend(jvm::quick_start(&self.version).into_iter().chain(["-Xmx512m".to_owned()])),
         }
         let logging = [
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
@@ -382,15 +408,24 @@ impl Builder {
 
     fn format(&self, classpath: &str, cluster_id: &str, home: &Path) -> Result<()> {
         let properties = home.join("server.properties").display().to_string();
-        let java =
-            self.java(classpath, "kafka.tools.StorageTool", &["format", "-t", cluster_id, "-c", &properties]);
+        let java = self.java(
+            classpath,
+            "kafka.tools.StorageTool",
+            &["format", "-t", cluster_id, "-c", &properties],
+        );
         let (program, arguments) = java.split_first().context("the command is empty")?;
         let output = process::run(Command::new(program).args(arguments), b"", FORMAT_TIMEOUT)?;
         output.text().context("cannot format the storage of a broker")?;
         Ok(())
     }
 
-    fn server_properties(&self, id: usize, node: &Node, controller: u16, controllers: &[u16]) -> String {
+    fn server_properties(
+        &self,
+        id: usize,
+        node: &Node,
+        controller: u16,
+        controllers: &[u16],
+    ) -> String {
         let mut advertised = format!("PLAINTEXT://127.0.0.1:{}", node.port);
         let mut listeners = advertised.clone();
         let mut protocols = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT".to_owned();
@@ -404,8 +439,10 @@ impl Builder {
             );
             _ = write!(protocols, ",{name}:{protocol}");
         }
-        let voters: Vec<String> =
-            (1..).zip(controllers).map(|(id, port): (usize, _)| format!("{id}@127.0.0.1:{port}")).collect();
+        let voters: Vec<String> = (1..)
+            .zip(controllers)
+            .map(|(id, port): (usize, _)| format!("{id}@127.0.0.1:{port}"))
+            .collect();
         let factor = self.brokers.min(3).to_string();
         let mut properties: BTreeMap<String, String> = [
             ("listener.security.protocol.map", protocols.as_str()),
@@ -444,11 +481,14 @@ impl Builder {
         properties.insert("advertised.listeners".to_owned(), advertised);
         properties.insert("log.dirs".to_owned(), node.folder.join("data").display().to_string());
         properties.extend(self.properties.clone());
-        // With KRaft, older brokers have no delegation tokens, and refuse to start with this setting.
+        // With KRaft, older brokers have no delegation tokens, and refuse to start with this
+        // setting.
         if !self.needs_zookeeper() && is_before(&self.version, "3.6") {
             properties.remove("delegation.token.secret.key");
         }
-        if let Some(class) = properties.get_mut("authorizer.class.name").filter(|_| self.needs_zookeeper()) {
+        if let Some(class) =
+            properties.get_mut("authorizer.class.name").filter(|_| self.needs_zookeeper())
+        {
             "kafka.security.authorizer.AclAuthorizer".clone_into(class);
         }
         properties.iter().fold(String::new(), |mut text, (key, value)| {
@@ -459,8 +499,9 @@ impl Builder {
 }
 
 fn is_before(version: &str, release: &str) -> bool {
-    let numbers =
-        |text: &str| Vec::from_iter(text.split('.').map(|number| number.parse::<u32>().unwrap_or(0)));
+    let numbers = |text: &str| {
+        Vec::from_iter(text.split('.').map(|number| number.parse::<u32>().unwrap_or(0)))
+    };
     numbers(version) < numbers(release)
 }
 

@@ -28,16 +28,22 @@ pub(crate) fn missing(version: &str) -> Option<&'static str> {
     if !java {
         Some("Java is not installed (Debian: apt-get install openjdk-17-jre-headless)")
     } else if folder(version).is_none_or(|folder| !folder.is_dir()) && !maven {
-        Some("Maven is not installed and must download the jars of Kafka (Debian: apt-get install maven)")
+        Some(
+            "Maven is not installed and must download the jars of Kafka (Debian: apt-get install \
+             maven)",
+        )
     } else {
         None
     }
 }
 
-/// The class path of Kafka's broker and tools. Downloads the jars if necessary. `VERSION+PROFILE` adds the jars of a profile in pom.xml.
+/// The class path of Kafka's broker and tools. Downloads the jars if necessary. `VERSION+PROFILE`
+/// adds the jars of a profile in pom.xml.
 pub(crate) fn classpath(version: &str) -> Result<String> {
-    // Keep the lock during the download, so that there is only one. Failures are kept too: a retry would only delay the next test.
-    static CLASSPATHS: Mutex<BTreeMap<String, Result<String, String>>> = Mutex::new(BTreeMap::new());
+    // Keep the lock during the download, so that there is only one. Failures are kept too: a retry
+    // would only delay the next test.
+    static CLASSPATHS: Mutex<BTreeMap<String, Result<String, String>>> =
+        Mutex::new(BTreeMap::new());
     let mut classpaths = CLASSPATHS.lock().unwrap_or_else(PoisonError::into_inner);
     let classpath = classpaths
         .entry(version.to_owned())
@@ -56,15 +62,17 @@ fn resolve(version: &str) -> Result<String> {
 
 pub(crate) fn folder(version: &str) -> Option<PathBuf> {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).parent()?;
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository.join("target"), PathBuf::from);
+    let target = std::env::var_os("CARGO_TARGET_DIR")
+        .map_or_else(|| repository.join("target"), PathBuf::from);
     Some(std::path::absolute(target).ok()?.join("kafka-jars").join(version))
 }
 
-/// Downloads the jars to a temporary folder and renames it. Several test binaries may do this at the same time.
+/// Downloads the jars to a temporary folder and renames it. Several test binaries may do this at
+/// the same time.
 fn download(version: &str, folder: &Path) -> Result<()> {
     let parent = folder.parent().context("the folder of the jars has no parent")?;
-    std::fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+    std::fs::create_dir_all(parent)
+        .with_context(|| format!("cannot create {}", parent.display()))?;
     let own = tempfile::Builder::new()
         .prefix("incomplete-")
         .tempdir_in(parent)
@@ -80,6 +88,10 @@ fn download(version: &str, folder: &Path) -> Result<()> {
         .text()
         .context("cannot download the jars of Kafka with Maven")?;
     let moved = std::fs::rename(own.keep(), folder);
-    ensure!(moved.is_ok() || folder.is_dir(), "cannot move the jars to {}: {moved:?}", folder.display());
+    ensure!(
+        moved.is_ok() || folder.is_dir(),
+        "cannot move the jars to {}: {moved:?}",
+        folder.display()
+    );
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! The options of the Java VM. The tests start about a hundred VMs, so a cheap start matters more than fast code.
+//! The options of the Java VM. The tests start about a hundred VMs, so a cheap start matters more
+//! than fast code.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,7 +11,8 @@ use anyhow::{Context as _, Result};
 use crate::ports::free_ports;
 use crate::{jars, process};
 
-/// The serial collector, only the first compiler, no verification of Kafka's bytecode, and no notes of the VM in the output.
+/// The serial collector, only the first compiler, no verification of Kafka's bytecode, and no notes
+/// of the VM in the output.
 const QUICK_START: [&str; 6] = [
     "-XX:+UseSerialGC",
     "-XX:TieredStopAtLevel=1",
@@ -36,7 +38,8 @@ pub(crate) fn quick_start(version: &str) -> Vec<String> {
     options
 }
 
-/// Returns the archive of Kafka's parsed classes (class data sharing), which is among the jars. The first use writes it.
+/// Returns the archive of Kafka's parsed classes (class data sharing), which is among the jars. The
+/// first use writes it.
 fn class_archive() -> Result<PathBuf> {
     let classpath = jars::classpath(jars::VERSION)?;
     let folder = jars::folder(jars::VERSION).context("no folder for the jars of Kafka")?;

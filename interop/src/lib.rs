@@ -1,8 +1,10 @@
-//! Runs a real Apache Kafka 4.4.0 and clients of other projects in tests, for example Kafka's own command-line tools and kcat.
+//! Runs a real Apache Kafka 4.4.0 and clients of other projects in tests, for example Kafka's own
+//! command-line tools and kcat.
 //!
-//! [`RealKafka`] starts a cluster of N brokers (`KRaft`, each broker is also a controller) on 127.0.0.1, without Docker. It needs Java 17
-//! and Maven, which downloads the jars on the first use. The functions in [`tools`] work with any bootstrap list, for example with that of
-//! an embedded cluster.
+//! [`RealKafka`] starts a cluster of N brokers (`KRaft`, each broker is also a controller) on
+//! 127.0.0.1, without Docker. It needs Java 17 and Maven, which downloads the jars on the first
+//! use. The functions in [`tools`] work with any bootstrap list, for example with that of an
+//! embedded cluster.
 //!
 //! The tests of a binary share a cluster, because its start takes several seconds:
 //!
@@ -18,7 +20,8 @@
 //! # }
 //! ```
 //!
-//! Without Java or Maven, such a test prints the reason and passes. With `MILENA_REQUIRE_KAFKA=1`, it fails.
+//! Without Java or Maven, such a test prints the reason and passes. With `MILENA_REQUIRE_KAFKA=1`,
+//! it fails.
 
 #[cfg(doctest)]
 mod book;
@@ -61,5 +64,6 @@ pub fn skip(why: &str) {
 
 /// Writes to the standard error directly, because the test harness would hide `eprintln!`.
 fn print_skipped(why: &str) {
-    let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("skipped: {why}\n").as_bytes());
+    let _ =
+        std::io::Write::write_all(&mut std::io::stderr(), format!("skipped: {why}\n").as_bytes());
 }

@@ -11,8 +11,9 @@ const FIRST_PORT: u16 = 10_000;
 /// The default start of the Linux port range for outgoing connections.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// Free ports outside of the range that the system uses (port 0). A killed broker needs its port again, and an outgoing connection could
-/// get it meanwhile. A connection to the dead broker could even connect to itself.
+/// Free ports outside of the range that the system uses (port 0). A killed broker needs its port
+/// again, and an outgoing connection could get it meanwhile. A connection to the dead broker could
+/// even connect to itself.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let range = u64::from(FIRST_EPHEMERAL_PORT - FIRST_PORT);
     // Keep the sockets until all ports are found, so that all ports are different.
@@ -28,7 +29,8 @@ pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
         }
     }
     anyhow::bail!(
-        "cannot find {count} free ports on 127.0.0.1 between {FIRST_PORT} and {FIRST_EPHEMERAL_PORT}"
+        "cannot find {count} free ports on 127.0.0.1 between {FIRST_PORT} and \
+         {FIRST_EPHEMERAL_PORT}"
     )
 }
 

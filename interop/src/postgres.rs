@@ -18,7 +18,8 @@ const DEBIAN_FOLDER: &str = "/usr/lib/postgresql";
 const NOBODY: u32 = 65_534;
 const INITDB_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A PostgreSQL server with an empty database. It listens only on a socket in its own temporary folder, and stops when it is dropped.
+/// A PostgreSQL server with an empty database. It listens only on a socket in its own temporary
+/// folder, and stops when it is dropped.
 #[derive(Debug)]
 pub struct Postgres {
     programs: PathBuf,
@@ -34,7 +35,8 @@ impl Postgres {
     pub fn start_or_skip() -> Result<Option<Self>> {
         let Some(programs) = find_programs() else {
             let reason = "PostgreSQL is not installed (Debian: apt-get install postgresql)";
-            let is_required = std::env::var("MILENA_REQUIRE_POSTGRES").is_ok_and(|value| value == "1");
+            let is_required =
+                std::env::var("MILENA_REQUIRE_POSTGRES").is_ok_and(|value| value == "1");
             ensure!(!is_required, "MILENA_REQUIRE_POSTGRES=1, but {reason}");
             crate::print_skipped(reason);
             return Ok(None);
@@ -44,7 +46,13 @@ impl Postgres {
             std::os::unix::fs::chown(&postgres.folder, Some(NOBODY), Some(NOBODY))?;
         }
         let mut initdb = postgres.command(&postgres.programs.join("initdb"));
-        initdb.args(["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"]);
+        initdb.args([
+            "--username=postgres",
+            "--auth=trust",
+            "--encoding=UTF8",
+            "--no-locale",
+            "--no-sync",
+        ]);
         process::run(&mut initdb, b"", INITDB_TIMEOUT)?.text().context("initdb has failed")?;
         postgres.start_server()?;
         Ok(Some(postgres))
@@ -74,7 +82,8 @@ impl Postgres {
         server.wait_for(|line| line.contains("ready to accept connections")).map(drop)
     }
 
-    /// Unlike SIGKILL, SIGQUIT also ends the server's child processes, and releases its shared memory.
+    /// Unlike SIGKILL, SIGQUIT also ends the server's child processes, and releases its shared
+    /// memory.
     fn crash(&mut self) -> Result<()> {
         self.server.take().map_or(Ok(()), |server| server.end_with(Signal::QUIT).map(drop))
     }
@@ -101,6 +110,7 @@ impl Drop for Postgres {
 fn find_programs() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let versions = std::fs::read_dir(DEBIAN_FOLDER).into_iter().flatten().flatten();
-    let mut folders = versions.map(|version| version.path().join("bin")).chain(std::env::split_paths(&path));
+    let mut folders =
+        versions.map(|version| version.path().join("bin")).chain(std::env::split_paths(&path));
     folders.find(|folder| folder.join("initdb").is_file())
 }

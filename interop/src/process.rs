@@ -26,7 +26,12 @@ impl Output {
     /// If the program failed, or its output is not UTF-8. The error has the complete output.
     pub fn text(self) -> Result<String> {
         let stdout = String::from_utf8_lossy(&self.stdout);
-        ensure!(self.status.success(), "{}\nstdout: {stdout}\nstderr: {}", self.status, self.stderr);
+        ensure!(
+            self.status.success(),
+            "{}\nstdout: {stdout}\nstderr: {}",
+            self.status,
+            self.stderr
+        );
         String::from_utf8(self.stdout).context("the output is not UTF-8")
     }
 }
@@ -34,7 +39,8 @@ impl Output {
 /// Runs `command` with `stdin` as its input, for at most `timeout`.
 ///
 /// # Errors
-/// If the program cannot be started or does not end in time. It is then killed, and the error has its output.
+/// If the program cannot be started or does not end in time. It is then killed, and the error has
+/// its output.
 pub(crate) fn run(command: &mut Command, stdin: &[u8], timeout: Duration) -> Result<Output> {
     let deadline = Instant::now() + timeout;
     let program = command.get_program().to_string_lossy().into_owned();
@@ -55,8 +61,10 @@ pub(crate) fn run(command: &mut Command, stdin: &[u8], timeout: Duration) -> Res
     let streams = Streams::collect(&ends, deadline);
     let Some(Streams { out, error }) = streams else {
         end(&mut child);
-        let streams = Streams::collect(&ends, Instant::now() + Duration::from_secs(5)).unwrap_or_default();
-        let (out, error) = (String::from_utf8_lossy(&streams.out), String::from_utf8_lossy(&streams.error));
+        let streams =
+            Streams::collect(&ends, Instant::now() + Duration::from_secs(5)).unwrap_or_default();
+        let (out, error) =
+            (String::from_utf8_lossy(&streams.out), String::from_utf8_lossy(&streams.error));
         bail!("{program} did not end within {timeout:?}\nstdout: {out}\nstderr: {error}");
     };
     let status = child.wait().with_context(|| format!("cannot wait for {program}"))?;
@@ -90,7 +98,11 @@ impl Streams {
     }
 }
 
-fn read_to_end(pipe: Option<impl Read + Send + 'static>, sender: Sender<(Stream, Vec<u8>)>, stream: Stream) {
+fn read_to_end(
+    pipe: Option<impl Read + Send + 'static>,
+    sender: Sender<(Stream, Vec<u8>)>,
+    stream: Stream,
+) {
     let Some(mut pipe) = pipe else { return };
     thread::spawn(move || {
         let mut bytes = Vec::new();
@@ -119,7 +131,10 @@ mod tests {
         let long = vec![b'x'; 1 << 20];
         let output = shell("cat; echo end >&2", &long, Duration::from_secs(60)).unwrap();
         assert!(output.stdout == long && output.stderr == "end\n" && output.status.success());
-        let error = shell("echo why >&2; exit 3", b"", Duration::from_secs(60)).unwrap().text().unwrap_err();
+        let error = shell("echo why >&2; exit 3", b"", Duration::from_secs(60))
+            .unwrap()
+            .text()
+            .unwrap_err();
         assert!(error.to_string().contains("why"), "{error}");
     }
 

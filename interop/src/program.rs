@@ -56,12 +56,17 @@ impl Program {
         let ((line_sender, lines), (errors_end, errors)) = (channel(), channel());
         let (output, complaints) = (child.stdout.take(), child.stderr.take());
         read_lines(output.context("the program has no output")?, Arc::clone(&tail), move |line| {
-            // Continue reading without a receiver. Otherwise, the program would block on its full pipe.
+            // Continue reading without a receiver. Otherwise, the program would block on its full
+            // pipe.
             _ = line_sender.send(line);
         });
-        read_lines(complaints.context("the program has no standard error")?, Arc::clone(&tail), move |_| {
-            let _held_until_the_end: &Sender<String> = &errors_end;
-        });
+        read_lines(
+            complaints.context("the program has no standard error")?,
+            Arc::clone(&tail),
+            move |_| {
+                let _held_until_the_end: &Sender<String> = &errors_end;
+            },
+        );
         Ok(Self { name, child, input: Some(input), lines, errors, tail })
     }
 
@@ -87,7 +92,11 @@ impl Program {
             Ok(line) => Ok(Some(line)),
             Err(RecvTimeoutError::Disconnected) => Ok(None),
             Err(RecvTimeoutError::Timeout) => {
-                bail!("no output from {} for {LINE_TIMEOUT:?}. Its last output:\n{}", self.name, self.tail())
+                bail!(
+                    "no output from {} for {LINE_TIMEOUT:?}. Its last output:\n{}",
+                    self.name,
+                    self.tail()
+                )
             }
         }
     }
@@ -103,11 +112,17 @@ impl Program {
 
     fn ensure_running(&mut self) -> Result<()> {
         let is_running = self.child.try_wait()?.is_none();
-        ensure!(is_running, "{} has ended too early. Its output:\n{}", self.name, self.complete_tail());
+        ensure!(
+            is_running,
+            "{} has ended too early. Its output:\n{}",
+            self.name,
+            self.complete_tail()
+        );
         Ok(())
     }
 
-    /// Passes the lines that the program has printed since the last call to `on_line`. Does not wait. Returns false at the end of the output.
+    /// Passes the lines that the program has printed since the last call to `on_line`. Does not
+    /// wait. Returns false at the end of the output.
     pub fn drain_lines(&mut self, mut on_line: impl FnMut(String)) -> bool {
         loop {
             match self.lines.try_recv() {
@@ -126,12 +141,17 @@ impl Program {
             match self.next_line()? {
                 Some(line) if wanted(&line) => return Ok(line),
                 Some(_) => {}
-                None => bail!("{} has ended too early. Its output:\n{}", self.name, self.complete_tail()),
+                None => bail!(
+                    "{} has ended too early. Its output:\n{}",
+                    self.name,
+                    self.complete_tail()
+                ),
             }
         }
     }
 
-    /// Closes the input and waits until the program has ended. Returns the lines that were not read yet.
+    /// Closes the input and waits until the program has ended. Returns the lines that were not read
+    /// yet.
     ///
     /// # Errors
     /// If the program fails or does not end. The error has its last output.
@@ -146,7 +166,11 @@ impl Program {
             match self.child.try_wait().with_context(|| format!("cannot wait for {}", self.name))? {
                 Some(status) => break status,
                 None => {
-                    ensure!(Instant::now() < deadline, "{} has closed its output but did not end", self.name);
+                    ensure!(
+                        Instant::now() < deadline,
+                        "{} has closed its output but did not end",
+                        self.name
+                    );
                 }
             }
             thread::yield_now();
@@ -155,7 +179,8 @@ impl Program {
         Ok(rest)
     }
 
-    /// Sends SIGTERM and waits until the program has ended. Returns the lines that were not read yet.
+    /// Sends SIGTERM and waits until the program has ended. Returns the lines that were not read
+    /// yet.
     ///
     /// # Errors
     /// If the program has already ended by itself, or does not end.
@@ -188,13 +213,17 @@ impl Program {
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {
-        let pid =
-            i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).context("invalid process id")?;
-        kill_process(pid, signal).with_context(|| format!("cannot send {signal:?} to {}", self.name))
+        let pid = i32::try_from(self.child.id())
+            .ok()
+            .and_then(Pid::from_raw)
+            .context("invalid process id")?;
+        kill_process(pid, signal)
+            .with_context(|| format!("cannot send {signal:?} to {}", self.name))
     }
 
     pub(crate) fn end_with(mut self, signal: Signal) -> Result<Vec<String>> {
-        // A signal to a process that has ended succeeds until its parent has waited for it, so a crash would pass for the test's fault.
+        // A signal to a process that has ended succeeds until its parent has waited for it, so a
+        // crash would pass for the test's fault.
         self.ensure_running()?;
         self.signal(signal)?;
         let mut rest = Vec::new();
@@ -204,7 +233,8 @@ impl Program {
         Ok(rest)
     }
 
-    /// The last output lines after the program has closed its output. Waits until all of them were read.
+    /// The last output lines after the program has closed its output. Waits until all of them were
+    /// read.
     fn complete_tail(&self) -> String {
         _ = self.errors.recv_timeout(LINE_TIMEOUT);
         self.tail()

@@ -1,8 +1,10 @@
-//! Decides which records of a test were lost, doubled, phantom or reordered. The checker knows nothing about clients and brokers.
+//! Decides which records of a test were lost, doubled, phantom or reordered. The checker knows
+//! nothing about clients and brokers.
 //!
-//! A test adds each record that its consumers read to a [`ReadHistory`]. [`ReadHistory::check`] compares this history with what the
-//! producers have reported, and returns a [`RecordReport`]. A record is represented by any value that identifies it and that sorts in the
-//! order of sending, such as its number, or its partition and offset.
+//! A test adds each record that its consumers read to a [`ReadHistory`]. [`ReadHistory::check`]
+//! compares this history with what the producers have reported, and returns a [`RecordReport`]. A
+//! record is represented by any value that identifies it and that sorts in the order of sending,
+//! such as its number, or its partition and offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug, Display};
@@ -17,7 +19,8 @@ const NAMED_RECORDS: usize = 10;
 pub enum DeliverySemantics {
     /// Every further copy of a record is a defect.
     ExactlyOnce,
-    /// Further copies are only counted. For example, a group reads its uncommitted records again after a rebalance.
+    /// Further copies are only counted. For example, a group reads its uncommitted records again
+    /// after a rebalance.
     AtLeastOnce,
 }
 
@@ -26,9 +29,11 @@ pub enum DeliverySemantics {
 pub enum SendStatus {
     /// All of the records must be read.
     Acknowledged,
-    /// The producer has failed without knowing the result. The records are one transaction, so either all or none of them must be read.
+    /// The producer has failed without knowing the result. The records are one transaction, so
+    /// either all or none of them must be read.
     InDoubt,
-    /// Each of the records may be missing, for example because it is still in flight, or because compaction may have removed it.
+    /// Each of the records may be missing, for example because it is still in flight, or because
+    /// compaction may have removed it.
     Optional,
     /// None of the records may be read, because they were refused or aborted.
     NotWritten,
@@ -49,9 +54,11 @@ impl<R: Clone + Ord> ReadHistory<R> {
         *self.copies.entry(record).or_default() += 1;
     }
 
-    /// Adds the next record of a sequence that must be in ascending order, such as the records that one consumer reads from one partition.
+    /// Adds the next record of a sequence that must be in ascending order, such as the records that
+    /// one consumer reads from one partition.
     pub fn add_ordered(&mut self, sequence: &str, record: R) {
-        let highest = self.highest_by_sequence.entry(sequence.to_owned()).or_insert_with(|| record.clone());
+        let highest =
+            self.highest_by_sequence.entry(sequence.to_owned()).or_insert_with(|| record.clone());
         if record < *highest {
             self.late.insert(record.clone());
         } else {
@@ -70,7 +77,8 @@ impl<R: Clone + Ord> ReadHistory<R> {
         self.highest_by_sequence.values()
     }
 
-    /// Compares the history with `sends`, which must contain all records that were sent. Any other record that was read is a phantom.
+    /// Compares the history with `sends`, which must contain all records that were sent. Any other
+    /// record that was read is a phantom.
     pub fn check(
         &self,
         sends: impl IntoIterator<Item = (impl IntoIterator<Item = R>, SendStatus)>,
@@ -94,14 +102,25 @@ impl<R: Clone + Ord> ReadHistory<R> {
         }
         phantom.extend(never_sent.into_iter().cloned());
 
-        let repeats = self.copies.iter().flat_map(|(record, copies)| std::iter::repeat_n(record, copies - 1));
+        let repeats =
+            self.copies.iter().flat_map(|(record, copies)| std::iter::repeat_n(record, copies - 1));
         let (doubled, redelivered) = match semantics {
             DeliverySemantics::ExactlyOnce => (repeats.cloned().collect(), 0),
             DeliverySemantics::AtLeastOnce => (Vec::new(), repeats.count()),
         };
-        // A consumer that reads 1, 2, 1 has gone back, but the second 1 is a repeat, and is already counted as one.
-        let reordered = self.late.iter().filter(|record| self.copies[record] == 1).cloned().collect();
-        RecordReport { read: self.record_count(), redelivered, excused, lost, doubled, phantom, reordered }
+        // A consumer that reads 1, 2, 1 has gone back, but the second 1 is a repeat, and is already
+        // counted as one.
+        let reordered =
+            self.late.iter().filter(|record| self.copies[record] == 1).cloned().collect();
+        RecordReport {
+            read: self.record_count(),
+            redelivered,
+            excused,
+            lost,
+            doubled,
+            phantom,
+            reordered,
+        }
     }
 }
 
@@ -114,7 +133,8 @@ pub struct RecordReport<R> {
     pub redelivered: usize,
     /// The number of missing records whose [`SendStatus`] allows that.
     pub excused: usize,
-    /// Acknowledged records that were not read, and the rest of a transaction that was only read in part.
+    /// Acknowledged records that were not read, and the rest of a transaction that was only read in
+    /// part.
     pub lost: Vec<R>,
     /// Records that were read more than once, with one entry for each further copy.
     pub doubled: Vec<R>,
@@ -147,7 +167,9 @@ impl<R: Debug> RecordReport<R> {
 impl<R: Debug> Display for RecordReport<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} records read", self.read)?;
-        for (name, count) in [("redelivered", self.redelivered), ("allowed to be missing", self.excused)] {
+        for (name, count) in
+            [("redelivered", self.redelivered), ("allowed to be missing", self.excused)]
+        {
             if count > 0 {
                 write!(f, ", {count} {name}")?;
             }
@@ -177,16 +199,22 @@ mod tests {
     /// Each send has this many records, so that it has two in each partition.
     const SEND_SIZE: usize = 2 * PARTITIONS;
 
-    /// Generates a correct history for each seed, and checks it after `plant` has added a defect to the reads and to the expected report.
-    /// `plant` also gets the first record of a send with `status`. All records of that send were read, unless they were not written.
-    fn check_histories(status: SendStatus, plant: impl Fn(usize, &mut Vec<usize>, &mut RecordReport<usize>)) {
+    /// Generates a correct history for each seed, and checks it after `plant` has added a defect to
+    /// the reads and to the expected report. `plant` also gets the first record of a send with
+    /// `status`. All records of that send were read, unless they were not written.
+    fn check_histories(
+        status: SendStatus,
+        plant: impl Fn(usize, &mut Vec<usize>, &mut RecordReport<usize>),
+    ) {
         for seed in 0..500 {
             let mut random = StdRng::seed_from_u64(seed);
             let semantics = *[ExactlyOnce, AtLeastOnce].choose(&mut random).unwrap();
-            let (mut sends, mut reads, mut expected) = (Vec::new(), Vec::new(), RecordReport::default());
+            let (mut sends, mut reads, mut expected) =
+                (Vec::new(), Vec::new(), RecordReport::default());
             let target = random.random_range(0..SENDS) * SEND_SIZE;
             for first in (0..SENDS * SEND_SIZE).step_by(SEND_SIZE) {
-                let other = *[Acknowledged, InDoubt, Optional, NotWritten].choose(&mut random).unwrap();
+                let other =
+                    *[Acknowledged, InDoubt, Optional, NotWritten].choose(&mut random).unwrap();
                 let (status, has_gaps) =
                     if first == target { (status, false) } else { (other, random.random()) };
                 for record in first..first + SEND_SIZE {
@@ -200,8 +228,10 @@ mod tests {
                 sends.push((first..first + SEND_SIZE, status));
             }
             let mut repeats = reads.clone();
-            repeats.retain(|record| semantics == AtLeastOnce && *record < target && random.random());
-            // The consumer reads one partition first, which changes the order between partitions, but not within them.
+            repeats
+                .retain(|record| semantics == AtLeastOnce && *record < target && random.random());
+            // The consumer reads one partition first, which changes the order between partitions,
+            // but not within them.
             reads.sort_by_key(|record| record % PARTITIONS != 1);
             plant(target, &mut reads, &mut expected);
             expected.read = BTreeSet::from_iter(&reads).len();
@@ -262,7 +292,8 @@ mod tests {
 
     #[test]
     fn each_defect_is_an_error_that_names_its_records() {
-        let correct = || RecordReport { read: 9, redelivered: 2, excused: 3, ..RecordReport::default() };
+        let correct =
+            || RecordReport { read: 9, redelivered: 2, excused: 3, ..RecordReport::default() };
         assert!(correct().into_result().is_ok());
         for (name, report) in [
             ("lost", RecordReport { lost: vec![7], ..correct() }),
@@ -270,8 +301,9 @@ mod tests {
             ("phantom", RecordReport { phantom: vec![7], ..correct() }),
             ("reordered", RecordReport { reordered: vec![7], ..correct() }),
         ] {
-            let text =
-                format!("9 records read, 2 redelivered, 3 allowed to be missing, 1 {name} (first: [7])");
+            let text = format!(
+                "9 records read, 2 redelivered, 3 allowed to be missing, 1 {name} (first: [7])"
+            );
             assert_eq!(report.into_result().unwrap_err().to_string(), text);
         }
     }

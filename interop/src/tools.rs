@@ -18,10 +18,17 @@ pub const TOOL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long [`console_consumer`] waits for the next record.
 const CONSUMER_TIMEOUT_MS: &str = "90000";
 
-/// `ConsoleProducer` has a request timeout of 1.5 s and three retries. On a busy machine, a cluster needs longer to replace a dead broker.
-/// These settings are the defaults of other producers, with two minutes for the first metadata.
-pub const PRODUCER_TIMEOUTS: [&str; 6] =
-    ["--request-timeout-ms", "30000", "--message-send-max-retries", "2147483647", "--max-block-ms", "120000"];
+/// `ConsoleProducer` has a request timeout of 1.5 s and three retries. On a busy machine, a cluster
+/// needs longer to replace a dead broker. These settings are the defaults of other producers, with
+/// two minutes for the first metadata.
+pub const PRODUCER_TIMEOUTS: [&str; 6] = [
+    "--request-timeout-ms",
+    "30000",
+    "--message-send-max-retries",
+    "2147483647",
+    "--max-block-ms",
+    "120000",
+];
 
 /// Errors in the output of `DumpLogSegments`. Its exit status is 0 even with errors.
 const DUMP_ERRORS: [&str; 9] = [
@@ -51,7 +58,8 @@ pub fn available() -> bool {
 /// If the class cannot be started or does not end in time. The output has its exit status.
 pub fn run(class: &str, arguments: &[&str], stdin: &[u8]) -> Result<Output> {
     let mut java = java(jars::VERSION, class, arguments)?;
-    process::run(&mut java, stdin, TOOL_TIMEOUT).with_context(|| format!("{class} {}", arguments.join(" ")))
+    process::run(&mut java, stdin, TOOL_TIMEOUT)
+        .with_context(|| format!("{class} {}", arguments.join(" ")))
 }
 
 /// Starts one of Kafka's classes, with input and output while it runs.
@@ -83,7 +91,8 @@ impl CompiledClass {
     /// # Errors
     /// If the file has errors, or Java has no compiler.
     pub fn compile(source: &Path) -> Result<Self> {
-        let name = source.file_stem().context("the source has no name")?.to_string_lossy().into_owned();
+        let name =
+            source.file_stem().context("the source has no name")?.to_string_lossy().into_owned();
         let folder = tempfile::tempdir().context("cannot create a folder for the classes")?;
         let (source, classes) = (source.to_string_lossy(), folder.path().to_string_lossy());
         output("com.sun.tools.javac.Main", &["-proc:none", "-d", &classes, &source])?;
@@ -96,7 +105,8 @@ impl CompiledClass {
     /// If the program cannot be started.
     pub fn start(&self, arguments: &[&str]) -> Result<Program> {
         // The class archive is valid only if the jars come first.
-        let classpath = format!("{}:{}", jars::classpath(jars::VERSION)?, self.folder.path().display());
+        let classpath =
+            format!("{}:{}", jars::classpath(jars::VERSION)?, self.folder.path().display());
         Program::start(java_with_classpath(jars::VERSION, &classpath, &self.name, arguments))
     }
 }
@@ -108,7 +118,8 @@ fn java(version: &str, class: &str, arguments: &[&str]) -> Result<Command> {
 fn java_with_classpath(version: &str, classpath: &str, class: &str, arguments: &[&str]) -> Command {
     let mut java = Command::new("java");
     java.arg("-Xmx256m").args(jvm::quick_start(version));
-    java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, class]).args(arguments);
+    java.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, class])
+        .args(arguments);
     java
 }
 
@@ -149,35 +160,56 @@ pub fn topics(bootstrap: &str, arguments: &[&str]) -> Result<String> {
 ///
 /// # Errors
 /// If the command failed, for example because the topic exists already.
-pub fn create_topic(bootstrap: &str, topic: &str, partitions: u32, replication_factor: u16) -> Result<()> {
+pub fn create_topic(
+    bootstrap: &str,
+    topic: &str,
+    partitions: u32,
+    replication_factor: u16,
+) -> Result<()> {
     let (partitions, factor) = (partitions.to_string(), replication_factor.to_string());
-    let arguments =
-        ["--create", "--topic", topic, "--partitions", &partitions, "--replication-factor", &factor];
+    let arguments = [
+        "--create",
+        "--topic",
+        topic,
+        "--partitions",
+        &partitions,
+        "--replication-factor",
+        &factor,
+    ];
     topics(bootstrap, &arguments).map(drop)
 }
 
-/// Runs `ConsoleProducer`, which sends each line of `lines` as a record. `more` has further arguments, for example `--reader-property
-/// parse.key=true`.
+/// Runs `ConsoleProducer`, which sends each line of `lines` as a record. `more` has further
+/// arguments, for example `--reader-property parse.key=true`.
 ///
 /// # Errors
-/// If the producer failed. Its exit status is 0 even if records were not delivered, so an error in its log is a failure too.
+/// If the producer failed. Its exit status is 0 even if records were not delivered, so an error in
+/// its log is a failure too.
 pub fn console_producer(bootstrap: &str, topic: &str, lines: &str, more: &[&str]) -> Result<()> {
     let class = "org.apache.kafka.tools.ConsoleProducer";
     let arguments =
-        [&["--bootstrap-server", bootstrap, "--topic", topic], &PRODUCER_TIMEOUTS[..], more].concat();
+        [&["--bootstrap-server", bootstrap, "--topic", topic], &PRODUCER_TIMEOUTS[..], more]
+            .concat();
     let output = run(class, &arguments, lines.as_bytes())?;
     ensure!(!output.stderr.contains("ERROR"), "{class}: {}", output.stderr);
     output.text().map(drop)
 }
 
-/// Runs `ConsoleConsumer`, which reads `count` records from the beginning with a random group id. Returns its output, with one line per
-/// record. `more` has further arguments, for example `--formatter-property print.key=true` or `--partition 0`.
+/// Runs `ConsoleConsumer`, which reads `count` records from the beginning with a random group id.
+/// Returns its output, with one line per record. `more` has further arguments, for example
+/// `--formatter-property print.key=true` or `--partition 0`.
 ///
 /// # Errors
 /// If the consumer failed, or got fewer records.
-pub fn console_consumer(bootstrap: &str, topic: &str, count: usize, more: &[&str]) -> Result<String> {
+pub fn console_consumer(
+    bootstrap: &str,
+    topic: &str,
+    count: usize,
+    more: &[&str],
+) -> Result<String> {
     let limit = count.to_string();
-    let mut arguments = vec!["--bootstrap-server", bootstrap, "--topic", topic, "--max-messages", &limit];
+    let mut arguments =
+        vec!["--bootstrap-server", bootstrap, "--topic", topic, "--max-messages", &limit];
     arguments.extend(["--timeout-ms", CONSUMER_TIMEOUT_MS]);
     if !more.contains(&"--offset") {
         arguments.push("--from-beginning");
@@ -185,14 +217,20 @@ pub fn console_consumer(bootstrap: &str, topic: &str, count: usize, more: &[&str
     arguments.extend(more);
     let output = run("org.apache.kafka.tools.consumer.ConsoleConsumer", &arguments, b"")?;
     let summary = format!("Processed a total of {count} messages");
-    ensure!(output.stderr.contains(&summary), "the consumer did not get {count} records: {}", output.stderr);
+    ensure!(
+        output.stderr.contains(&summary),
+        "the consumer did not get {count} records: {}",
+        output.stderr
+    );
     output.text()
 }
 
-/// Runs `DumpLogSegments --deep-iteration --print-data-log` for segment files (`….log`, `….index`, `….timeindex`). Returns its output.
+/// Runs `DumpLogSegments --deep-iteration --print-data-log` for segment files (`….log`, `….index`,
+/// `….timeindex`). Returns its output.
 ///
 /// # Errors
-/// If the tool failed, or found an error, for example a wrong checksum, or an index that does not match its log.
+/// If the tool failed, or found an error, for example a wrong checksum, or an index that does not
+/// match its log.
 pub fn dump_log_segments(files: &[&Path]) -> Result<String> {
     dump(files, &["--deep-iteration", "--print-data-log"], without_false_gaps)
 }
@@ -202,15 +240,17 @@ pub fn dump_log_segments(files: &[&Path]) -> Result<String> {
 /// # Errors
 /// See [`dump_log_segments`].
 pub fn dump_compacted_log_segments(files: &[&Path]) -> Result<String> {
-    let is_gap =
-        |line: &&str| line.starts_with("Non-consecutive offsets in ") || line.contains(" is followed by ");
-    let without_gaps =
-        |tool_output: &str| tool_output.lines().filter(|line| !is_gap(line)).collect::<Vec<_>>().join("\n");
+    let is_gap = |line: &&str| {
+        line.starts_with("Non-consecutive offsets in ") || line.contains(" is followed by ")
+    };
+    let without_gaps = |tool_output: &str| {
+        tool_output.lines().filter(|line| !is_gap(line)).collect::<Vec<_>>().join("\n")
+    };
     dump(files, &["--deep-iteration", "--print-data-log"], without_gaps)
 }
 
-/// Runs `DumpLogSegments --verify-index-only` and `--index-sanity-check` for index files (`….index`, `….timeindex`). Their logs must be in
-/// the same folder.
+/// Runs `DumpLogSegments --verify-index-only` and `--index-sanity-check` for index files
+/// (`….index`, `….timeindex`). Their logs must be in the same folder.
 ///
 /// # Errors
 /// If the tool failed, found an error, or did not check all files.
@@ -226,10 +266,13 @@ pub fn check_indexes(files: &[&Path]) -> Result<()> {
 
 /// `relevant` removes the lines of the output that are not errors.
 fn dump(files: &[&Path], how: &[&str], relevant: impl Fn(&str) -> String) -> Result<String> {
-    let files: Vec<&str> =
-        files.iter().map(|file| file.to_str().context("the path is not UTF-8")).collect::<Result<_>>()?;
+    let files: Vec<&str> = files
+        .iter()
+        .map(|file| file.to_str().context("the path is not UTF-8"))
+        .collect::<Result<_>>()?;
     let files = files.join(",");
-    let output = run("org.apache.kafka.tools.DumpLogSegments", &[how, &["--files", &files]].concat(), b"")?;
+    let output =
+        run("org.apache.kafka.tools.DumpLogSegments", &[how, &["--files", &files]].concat(), b"")?;
     let errors = output.stderr.clone();
     let dump = output.text()?;
     let tool_output = relevant(&format!("{dump}\n{errors}"));
@@ -238,8 +281,8 @@ fn dump(files: &[&Path], how: &[&str], relevant: impl Fn(&str) -> String) -> Res
     Ok(dump)
 }
 
-/// Removes false errors of `DumpLogSegments` 4.4.0, which reports a gap at the start of each segment except the first one: "-1 is followed
-/// by 555" in 00000000000000000555.log.
+/// Removes false errors of `DumpLogSegments` 4.4.0, which reports a gap at the start of each
+/// segment except the first one: "-1 is followed by 555" in 00000000000000000555.log.
 fn without_false_gaps(tool_output: &str) -> String {
     let mut kept = String::new();
     let mut heading = None;
@@ -248,8 +291,10 @@ fn without_false_gaps(tool_output: &str) -> String {
             heading = Some(line);
             continue;
         }
-        let first =
-            line.trim().strip_prefix("-1 is followed by ").and_then(|first| first.parse::<i64>().ok());
+        let first = line
+            .trim()
+            .strip_prefix("-1 is followed by ")
+            .and_then(|first| first.parse::<i64>().ok());
         let of_segment = first.map(|first| format!("{first:020}.log"));
         if heading.zip(of_segment).is_some_and(|(heading, segment)| heading.ends_with(&segment)) {
             continue;
@@ -278,7 +323,8 @@ pub fn kcat(arguments: &[&str], stdin: &[u8]) -> Result<Option<Output>> {
     process::run(Command::new("kcat").args(arguments), stdin, TOOL_TIMEOUT).map(Some)
 }
 
-/// Starts kcat, with input and output while it runs. Returns `None` and prints the reason if it is not installed.
+/// Starts kcat, with input and output while it runs. Returns `None` and prints the reason if it is
+/// not installed.
 ///
 /// # Errors
 /// If kcat cannot be started.

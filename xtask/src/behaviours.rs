@@ -14,7 +14,8 @@ const FOLDER: &str = "docs/dev/behaviours/";
 /// Prints the behaviours and their tests.
 ///
 /// # Errors
-/// If a behaviour has neither a test nor a mark, if a test has an unknown behaviour id, or if such a test has no assertion.
+/// If a behaviour has neither a test nor a mark, if a test has an unknown behaviour id, or if such
+/// a test has no assertion.
 pub(crate) fn run() -> Result<()> {
     let root = source::root();
     let lines = parse_document(&read_all_areas(&root)?)?;
@@ -63,12 +64,14 @@ struct Test {
     ignored: bool,
 }
 
-/// Parses the list items `- **name_NN** text (later: owner)`. The text can continue in indented lines.
+/// Parses the list items `- **name_NN** text (later: owner)`. The text can continue in indented
+/// lines.
 fn parse_document(text: &str) -> Result<Vec<Line>> {
     let mut items: Vec<(String, String)> = Vec::new();
     let mut open = false;
     for line in text.lines() {
-        if let Some((id, rest)) = line.strip_prefix("- **").and_then(|rest| rest.split_once("** ")) {
+        if let Some((id, rest)) = line.strip_prefix("- **").and_then(|rest| rest.split_once("** "))
+        {
             ensure!(
                 section_of(id) == Some((id, "")),
                 "{FOLDER}: invalid id `{id}`: use the form `metadata_03`"
@@ -76,7 +79,8 @@ fn parse_document(text: &str) -> Result<Vec<Line>> {
             ensure!(items.iter().all(|(known, _)| known != id), "{FOLDER}: duplicate id `{id}`");
             items.push((id.to_owned(), rest.trim().to_owned()));
             open = true;
-        } else if let Some((_, item)) = items.last_mut().filter(|_| open && line.starts_with("  ")) {
+        } else if let Some((_, item)) = items.last_mut().filter(|_| open && line.starts_with("  "))
+        {
             item.push(' ');
             item.push_str(line.trim());
         } else {
@@ -95,14 +99,17 @@ fn with_mark(id: String, text: String) -> Line {
     }
 }
 
-/// Splits `metadata_03_new_topic` into `metadata_03` and `_new_topic`. The id has letters and two digits, followed by an underscore or the
-/// end.
+/// Splits `metadata_03_new_topic` into `metadata_03` and `_new_topic`. The id has letters and two
+/// digits, followed by an underscore or the end.
 fn section_of(name: &str) -> Option<(&str, &str)> {
     let digits = name.find(|c: char| c.is_ascii_digit())?;
     let section = name[..digits].strip_suffix('_')?;
-    let end = name[digits..].find(|c: char| !c.is_ascii_digit()).map_or(name.len(), |length| digits + length);
+    let end = name[digits..]
+        .find(|c: char| !c.is_ascii_digit())
+        .map_or(name.len(), |length| digits + length);
     let (id, rest) = name.split_at(end);
-    let whole = !section.is_empty() && end - digits == 2 && (rest.is_empty() || rest.starts_with('_'));
+    let whole =
+        !section.is_empty() && end - digits == 2 && (rest.is_empty() || rest.starts_with('_'));
     whole.then_some((id, rest))
 }
 
@@ -117,7 +124,11 @@ fn tests_of(root: &Path) -> Result<Vec<Test>> {
         }
         let text = std::fs::read_to_string(root.join(&file))
             .with_context(|| format!("cannot read {}", file.display()))?;
-        tests.extend(if is_browser_test { browser_tests_in(&name, &text) } else { tests_in(&name, &text)? });
+        tests.extend(if is_browser_test {
+            browser_tests_in(&name, &text)
+        } else {
+            tests_in(&name, &text)?
+        });
     }
     Ok(tests)
 }
@@ -135,7 +146,8 @@ fn tests_in(file: &str, text: &str) -> Result<Vec<Test>> {
         .collect())
 }
 
-/// Finds the tests of `node --test`. Each starts a line with `test('name'`, and ends at the next line that starts with `}`.
+/// Finds the tests of `node --test`. Each starts a line with `test('name'`, and ends at the next
+/// line that starts with `}`.
 fn browser_tests_in(file: &str, text: &str) -> Vec<Test> {
     let test = |(index, line): (usize, &str)| {
         let (name, options) = line.strip_prefix("test('")?.split_once('\'')?;
@@ -185,20 +197,25 @@ impl Report {
             .iter()
             .filter(|line| line.later.is_some() && !tests_by_id.contains_key(line.id.as_str()))
             .count();
-        _ = writeln!(report.notes, "{} behaviours: {tested_lines} with tests, {later} later", lines.len());
+        _ = writeln!(
+            report.notes,
+            "{} behaviours: {tested_lines} with tests, {later} later",
+            lines.len()
+        );
         report
     }
 
     fn check_test(&mut self, id: &str, test: &Test) {
         if !test.has_assertion {
             self.faults.push(format!(
-                "  {} ({}) has the id {id} but no assertion: no assert…!, no ensure!, no call of a helper named assert_…, check_…, \
-                 expect_…, must_… or verify_…",
+                "  {} ({}) has the id {id} but no assertion: no assert…!, no ensure!, no call of \
+                 a helper named assert_…, check_…, expect_…, must_… or verify_…",
                 test.name, test.place
             ));
         }
         if test.ignored {
-            self.faults.push(format!("  {} ({}) has the id {id} but is ignored", test.name, test.place));
+            self.faults
+                .push(format!("  {} ({}) has the id {id} but is ignored", test.name, test.place));
         }
     }
 
@@ -216,7 +233,10 @@ impl Report {
                     _ = writeln!(self.table, "{first:<18} {} ({})", test.name, test.place);
                 }
                 if let Some(owner) = later {
-                    _ = writeln!(self.notes, "note: {id} has a test; remove its mark `(later: {owner})`");
+                    _ = writeln!(
+                        self.notes,
+                        "note: {id} has a test; remove its mark `(later: {owner})`"
+                    );
                 }
             }
         }
@@ -227,7 +247,8 @@ impl Report {
 mod tests {
     use super::*;
 
-    const TEXT: &str = "# Title\n\n- **metadata_01** One line\n  that goes on.\n- **metadata_02** Two (later: the\n  cluster)\n\n  not part of it\n- **bad_input_33** Three\n";
+    const TEXT: &str = "# Title\n\n- **metadata_01** One line\n  that goes on.\n- **metadata_02** \
+        Two (later: the\n  cluster)\n\n  not part of it\n- **bad_input_33** Three\n";
 
     fn report(source: &str) -> Report {
         Report::new(&parse_document(TEXT).unwrap(), &tests_in("a.rs", source).unwrap())
@@ -255,11 +276,16 @@ mod tests {
     #[test]
     fn behaviours_with_a_test_or_a_mark_are_accepted() {
         let report = report(
-            "#[test] fn metadata_01_x() { assert!(a); } #[tokio::test] async fn bad_input_33() { ensure!(b().await?) } \
-             #[test] fn batch_2_is_whole() { assert!(a); } #[test] fn one_hundred_records() {}",
+            "#[test] fn metadata_01_x() { assert!(a); } #[tokio::test] async fn bad_input_33() { \
+             ensure!(b().await?) } #[test] fn batch_2_is_whole() { assert!(a); } #[test] fn \
+             one_hundred_records() {}",
         );
         assert_eq!(report.faults, Vec::<String>::new());
-        assert!(report.table.contains("metadata_01        metadata_01_x (a.rs:1)"), "{}", report.table);
+        assert!(
+            report.table.contains("metadata_01        metadata_01_x (a.rs:1)"),
+            "{}",
+            report.table
+        );
         assert!(report.table.contains("metadata_02        later: the cluster"), "{}", report.table);
         assert!(report.notes.contains("3 behaviours: 2 with tests, 1 later"), "{}", report.notes);
     }
@@ -267,7 +293,8 @@ mod tests {
     #[test]
     fn behaviour_without_a_test_is_reported() {
         let report = report(
-            "#[test] fn bad_input_33_x() { assert!(a); } fn metadata_01_no_attribute() { assert!(a); }",
+            "#[test] fn bad_input_33_x() { assert!(a); } fn metadata_01_no_attribute() { \
+             assert!(a); }",
         );
         assert_eq!(report.faults, ["  metadata_01 has no test: One line that goes on."]);
     }
@@ -275,31 +302,42 @@ mod tests {
     #[test]
     fn test_with_an_unknown_id_is_reported() {
         let report = report(
-            "#[test] fn bad_input_33() { assert!(a) } #[test] fn metadata_01() { assert!(a) } #[test] fn metadata_07_x() { assert!(a) }",
+            "#[test] fn bad_input_33() { assert!(a) } #[test] fn metadata_01() { assert!(a) } \
+             #[test] fn metadata_07_x() { assert!(a) }",
         );
         assert_eq!(
             report.faults,
-            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in docs/dev/behaviours/"]
+            ["  metadata_07_x (a.rs:1) has the id metadata_07, which is not in \
+                 docs/dev/behaviours/"]
         );
     }
 
     #[test]
     fn test_without_assertions_and_ignored_test_are_reported() {
         let report = report(
-            "#[test] fn bad_input_33() { run(); } #[test] #[ignore = \"slow\"] fn metadata_01() { assert!(a) }",
+            "#[test] fn bad_input_33() { run(); } #[test] #[ignore = \"slow\"] fn metadata_01() { \
+             assert!(a) }",
         );
-        assert!(report.faults[0].contains("bad_input_33 (a.rs:1) has the id bad_input_33 but no assertion"));
-        assert!(report.faults[1].contains("metadata_01 (a.rs:1) has the id metadata_01 but is ignored"));
+        assert!(
+            report.faults[0]
+                .contains("bad_input_33 (a.rs:1) has the id bad_input_33 but no assertion")
+        );
+        assert!(
+            report.faults[1].contains("metadata_01 (a.rs:1) has the id metadata_01 but is ignored")
+        );
         assert_eq!(report.faults.len(), 2);
     }
 
     #[test]
     fn unnecessary_mark_is_reported() {
         let report = report(
-            "#[test] fn bad_input_33() { assert!(a) } #[test] fn metadata_01() { assert!(a) } #[test] fn metadata_02() { assert!(a) }",
+            "#[test] fn bad_input_33() { assert!(a) } #[test] fn metadata_01() { assert!(a) } \
+             #[test] fn metadata_02() { assert!(a) }",
         );
         assert!(
-            report.notes.contains("note: metadata_02 has a test; remove its mark `(later: the cluster)`")
+            report
+                .notes
+                .contains("note: metadata_02 has a test; remove its mark `(later: the cluster)`")
         );
         assert!(report.faults.is_empty());
     }

@@ -19,16 +19,20 @@ enum Command {
     Api,
     /// Writes crates/protocol/src/messages/generated from Kafka's message schemas.
     Codegen(codegen::Args),
-    /// Prints the behaviours in docs/dev/behaviours/ with their tests. Fails if a behaviour has no test.
+    /// Prints the behaviours in docs/dev/behaviours/ with their tests. Fails if a behaviour has no
+    /// test.
     Behaviours,
-    /// Builds the packages for Python, the JVM and Node for this machine, and prints how to install them.
+    /// Builds the packages for Python, the JVM and Node for this machine, and prints how to install
+    /// them.
     Packages(packages::Args),
-    /// Plants known defects in a copy of the client and the broker. Fails if the simulation does not find one of them.
+    /// Plants known defects in a copy of the client and the broker. Fails if the simulation does
+    /// not find one of them.
     Planted(planted::Args),
-    /// Runs all long checks on the current commit, and writes target/qualify/report.md. An interrupted run continues where it has stopped.
+    /// Runs all long checks on the current commit, and writes target/qualify/report.md. An
+    /// interrupted run continues where it has stopped.
     Qualify(qualify::Args),
-    /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in tests, links, dependencies between
-    /// crates, import cycles, C code in the default build.
+    /// Checks rules that compilers and linters do not cover: file sizes, unfinished code, sleeps in
+    /// tests, links, dependencies between crates, import cycles, C code in the default build.
     Tidy,
 }
 

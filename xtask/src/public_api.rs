@@ -1,7 +1,8 @@
-//! `cargo xtask api`: a user of `milena` needs no other crate of ours to name what its functions take and return.
+//! `cargo xtask api`: a user of `milena` needs no other crate of ours to name what its functions
+//! take and return.
 //!
-//! rustdoc writes the public items of the crates as JSON. A type in a public signature has to be one of the language, of a crate that
-//! users may see, or one that `milena` exports.
+//! rustdoc writes the public items of the crates as JSON. A type in a public signature has to be
+//! one of the language, of a crate that users may see, or one that `milena` exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -12,7 +13,8 @@ use serde_json::Value;
 use crate::source;
 
 /// The crate that users have, and then those whose items it exports.
-const CRATES: [&str; 5] = ["milena", "milena-core", "milena-metrics", "milena-protocol", "milena-security"];
+const CRATES: [&str; 5] =
+    ["milena", "milena-core", "milena-metrics", "milena-protocol", "milena-security"];
 /// Other crates that may show in signatures.
 const VISIBLE: [&str; 5] = ["std", "core", "alloc", "bytes", "futures_core"];
 
@@ -62,7 +64,8 @@ fn write_json() -> Result<()> {
     let status = Command::new("cargo")
         .args(["doc", "--quiet", "-p", "milena"])
         .env("RUSTDOC", root.join("xtask/rustdoc-json"))
-        // Without a flag of its own, cargo would take the HTML of an earlier `cargo doc` for the result.
+        // Without a flag of its own, cargo would take the HTML of an earlier `cargo doc` for the
+        // result.
         .env("RUSTDOCFLAGS", "-D warnings --cfg json")
         .current_dir(&root)
         .status()
@@ -74,11 +77,13 @@ fn write_json() -> Result<()> {
 impl Documented {
     fn of(name: &str) -> Result<Self> {
         let root = source::root();
-        let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
+        let target =
+            std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), Into::into);
         let path = target.join("doc").join(format!("{}.json", name.replace('-', "_")));
         let text = std::fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
         Ok(Self {
-            json: serde_json::from_slice(&text).with_context(|| format!("parsing {}", path.display()))?,
+            json: serde_json::from_slice(&text)
+                .with_context(|| format!("parsing {}", path.display()))?,
         })
     }
 
@@ -111,7 +116,9 @@ impl Documented {
                     modules.push(id);
                     continue;
                 }
-                let target = inner.and_then(|inner| inner.get("use")).and_then(|import| id_of(&import["id"]));
+                let target = inner
+                    .and_then(|inner| inner.get("use"))
+                    .and_then(|import| id_of(&import["id"]));
                 exported.extend(self.path(&target.unwrap_or(id)));
             }
         }
@@ -129,14 +136,17 @@ impl Documented {
         let Some(item) = self.item(id) else { return };
         // A trait implementation shows only its own items.
         if let Some(of_trait) = item["inner"].get("impl").and_then(|item| item["trait"].get("id"))
-            && id_of(of_trait).and_then(|id| self.path(&id)).is_none_or(|path| !exported.contains(&path))
+            && id_of(of_trait)
+                .and_then(|id| self.path(&id))
+                .is_none_or(|path| !exported.contains(&path))
         {
             return;
         }
         for named in named_types(&item["inner"]).into_iter().filter_map(|id| self.path(&id)) {
             let krate = named.split("::").next().unwrap_or_default();
             if !VISIBLE.contains(&krate) && !exported.contains(&named) {
-                let name = item["name"].as_str().map(|name| format!(" ({name})")).unwrap_or_default();
+                let name =
+                    item["name"].as_str().map(|name| format!(" ({name})")).unwrap_or_default();
                 faults.insert(format!("{place}{name}: {named}"));
             }
         }

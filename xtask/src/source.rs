@@ -1,5 +1,5 @@
-//! Splits Rust source into tokens and finds functions, their attributes and their calls. This also works in macros such as `proptest!`,
-//! where a parser would not find them.
+//! Splits Rust source into tokens and finds functions, their attributes and their calls. This also
+//! works in macros such as `proptest!`, where a parser would not find them.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,7 +14,8 @@ pub(crate) fn root() -> PathBuf {
     here.parent().unwrap_or(here).to_path_buf()
 }
 
-/// The files in the repository, and new files that git does not ignore. The paths are relative to `root` and sorted.
+/// The files in the repository, and new files that git does not ignore. The paths are relative to
+/// `root` and sorted.
 ///
 /// # Errors
 /// If git cannot run, or `root` is not a git checkout.
@@ -24,7 +25,11 @@ pub(crate) fn tracked_files(root: &Path) -> Result<Vec<PathBuf>> {
         .current_dir(root)
         .output()
         .context("cannot run git ls-files")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr).trim());
+    ensure!(
+        output.status.success(),
+        "git ls-files: {}",
+        String::from_utf8_lossy(&output.stderr).trim()
+    );
     let names = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
     let mut files: Vec<PathBuf> =
         names.split('\0').filter(|name| !name.is_empty()).map(PathBuf::from).collect();
@@ -56,13 +61,14 @@ pub(crate) struct Function {
 }
 
 impl Function {
-    /// Whether an attribute marks this as a test: `#[test]`, `#[tokio::test(…)]`, or another path that ends in `test`.
+    /// Whether an attribute marks this as a test: `#[test]`, `#[tokio::test(…)]`, or another path
+    /// that ends in `test`.
     pub(crate) fn is_test(&self) -> bool {
         self.attributes.iter().any(|attribute| attribute_name(attribute).as_deref() == Some("test"))
     }
 
-    /// Whether the test runs only on request. That is not so if the reason of its `#[ignore]` moves it to the second tier, which `.ci/run`
-    /// runs.
+    /// Whether the test runs only on request. That is not so if the reason of its `#[ignore]` moves
+    /// it to the second tier, which `.ci/run` runs.
     pub(crate) fn is_ignored(&self) -> bool {
         self.attributes.iter().any(|attribute| {
             attribute_name(attribute).as_deref() == Some("ignore")
@@ -80,8 +86,8 @@ impl Function {
                 && (is_punct(tokens.get(1), '!') || is_call(tokens))
             {
                 let name = ident.to_string();
-                found |=
-                    names.contains(&name.as_str()) || prefixes.iter().any(|prefix| name.starts_with(prefix));
+                found |= names.contains(&name.as_str())
+                    || prefixes.iter().any(|prefix| name.starts_with(prefix));
             }
         });
         found
@@ -122,7 +128,8 @@ fn collect_functions(stream: &TokenStream, found: &mut Vec<Function>) {
     }
 }
 
-/// The function whose `fn` token is at `at`. `None` for function pointer types and for trait methods without a body.
+/// The function whose `fn` token is at `at`. `None` for function pointer types and for trait
+/// methods without a body.
 fn function_at(tokens: &[TokenTree], at: usize, attributes: Vec<TokenStream>) -> Option<Function> {
     let rest = tokens.get(at + 1..)?;
     let TokenTree::Ident(name) = rest.first()? else { return None };
@@ -130,7 +137,12 @@ fn function_at(tokens: &[TokenTree], at: usize, attributes: Vec<TokenStream>) ->
         match token {
             TokenTree::Group(group) if group.delimiter() == Delimiter::Brace => {
                 let line = name.span().start().line;
-                return Some(Function { name: name.to_string(), line, attributes, body: group.stream() });
+                return Some(Function {
+                    name: name.to_string(),
+                    line,
+                    attributes,
+                    body: group.stream(),
+                });
             }
             TokenTree::Punct(punct) if punct.as_char() == ';' => return None,
             _ => {}
@@ -158,7 +170,8 @@ pub(crate) fn is_cfg_test(brackets: &TokenTree) -> bool {
     group.stream().to_string().replace(' ', "") == "cfg(test)"
 }
 
-/// Calls `visit` for all tokens, including those in groups, with the previous token and a slice from the current token on.
+/// Calls `visit` for all tokens, including those in groups, with the previous token and a slice
+/// from the current token on.
 pub(crate) fn walk(stream: &TokenStream, visit: &mut impl FnMut(Option<&TokenTree>, &[TokenTree])) {
     let tokens: Vec<TokenTree> = stream.clone().into_iter().collect();
     for at in 0..tokens.len() {
@@ -180,8 +193,9 @@ pub(crate) fn is_call(tokens: &[TokenTree]) -> bool {
     if parenthesis(tokens.get(1)) {
         return true;
     }
-    let turbofish =
-        is_punct(tokens.get(1), ':') && is_punct(tokens.get(2), ':') && is_punct(tokens.get(3), '<');
+    let turbofish = is_punct(tokens.get(1), ':')
+        && is_punct(tokens.get(2), ':')
+        && is_punct(tokens.get(3), '<');
     let end = tokens.iter().position(|token| is_punct(Some(token), '>'));
     turbofish && end.is_some_and(|end| parenthesis(tokens.get(end + 1)))
 }
@@ -210,8 +224,10 @@ mod tests {
             // #[test] fn h() {}
             #[test] #[ignore = \"second tier: it takes 20 s\"] fn j() {}
             const TEXT: &str = \"#[test] fn i() {}\";");
-        let seen: Vec<_> =
-            found.iter().map(|f| (f.name.as_str(), f.is_test(), f.is_ignored(), f.has_assertion())).collect();
+        let seen: Vec<_> = found
+            .iter()
+            .map(|f| (f.name.as_str(), f.is_test(), f.is_ignored(), f.has_assertion()))
+            .collect();
         let wanted = [
             ("a", true, false, true),
             ("b", true, false, false),

@@ -1,4 +1,5 @@
-//! Prints a line for each way to do a piece of work: the work, the way and the CPU nanoseconds, separated by tabs. Linux only.
+//! Prints a line for each way to do a piece of work: the work, the way and the CPU nanoseconds,
+//! separated by tabs. Linux only.
 
 use std::hint::black_box;
 use std::io::{self, Read as _, Write as _};
@@ -32,10 +33,17 @@ fn thread_cpu_ns() -> f64 {
 }
 
 /// Prints this thread's CPU time for each record. `batch` gets the index of a buffer.
-fn measure(work: &str, way: &str, mut batch: impl FnMut(usize) -> io::Result<()>) -> io::Result<()> {
+fn measure(
+    work: &str,
+    way: &str,
+    mut batch: impl FnMut(usize) -> io::Result<()>,
+) -> io::Result<()> {
     let before = thread_cpu_ns();
     (0..BATCHES).try_for_each(|number| batch(number % BUFFERS))?;
-    println!("{work}\t{way}\t{}", (thread_cpu_ns() - before) / (BATCHES * RECORDS_PER_BATCH) as f64);
+    println!(
+        "{work}\t{way}\t{}",
+        (thread_cpu_ns() - before) / (BATCHES * RECORDS_PER_BATCH) as f64
+    );
     Ok(())
 }
 
@@ -80,7 +88,9 @@ fn encode() -> io::Result<()> {
 fn receive() -> io::Result<()> {
     let (mut socket, mut ring) =
         (connect(|socket, bytes| socket.write_all(bytes))?, vec![vec![1; BATCH]; BUFFERS]);
-    measure("consume a record", "read into a ring of buffers", |at| socket.read_exact(&mut ring[at]))?;
+    measure("consume a record", "read into a ring of buffers", |at| {
+        socket.read_exact(&mut ring[at])
+    })?;
     measure("consume a record", "checksum", |at| {
         black_box(crc32c::crc32c(&ring[at]));
         Ok(())
@@ -97,7 +107,9 @@ fn run_cipher() -> io::Result<()> {
         records.iter_mut().for_each(|(bytes, tag)| cipher.encrypt(&nonce, &header, bytes, tag));
         let middle = thread_cpu_ns();
         for (bytes, tag) in &mut records {
-            cipher.decrypt(&nonce, &header, bytes, &tag[..]).map_err(|_| io::Error::other("a wrong tag"))?;
+            cipher
+                .decrypt(&nonce, &header, bytes, &tag[..])
+                .map_err(|_| io::Error::other("a wrong tag"))?;
         }
         nanos = [nanos[0] + middle - start, nanos[1] + thread_cpu_ns() - middle];
     }
@@ -127,7 +139,8 @@ fn write_small_requests() -> io::Result<()> {
     let driver = thread::spawn(move || {
         requests.iter().take(REQUESTS).try_for_each(|()| write()).map(|()| thread_cpu_ns())
     });
-    let both = paced(&|| sender.send(()).map_err(io::Error::other))? + driver.join().expect("no panic")?;
+    let both =
+        paced(&|| sender.send(()).map_err(io::Error::other))? + driver.join().expect("no panic")?;
     println!("{WORK}\ta driver thread writes\t{}", both / (REQUESTS * RECORDS) as f64);
     Ok(())
 }

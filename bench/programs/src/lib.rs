@@ -13,5 +13,7 @@ pub use usage::{Process, Usage, monotonic};
 /// # Errors
 /// The text has no `=`.
 pub fn property(text: &str) -> Result<(String, String), &'static str> {
-    text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("expected key=value")
+    text.split_once('=')
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .ok_or("expected key=value")
 }

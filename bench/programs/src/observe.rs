@@ -29,7 +29,8 @@ pub trait Sink {
 #[derive(Debug)]
 pub struct Observer<S> {
     start: Instant,
-    /// The records of each partition, oldest first, with the time when each was sent. The records of a partition are acknowledged in order.
+    /// The records of each partition, oldest first, with the time when each was sent. The records
+    /// of a partition are acknowledged in order.
     in_flight: Vec<VecDeque<(u64, Delivery)>>,
     /// The partition to check next.
     next: usize,
@@ -53,7 +54,8 @@ impl<S: Sink> Observer<S> {
         self.in_flight[partition].push_back((sent.as_nanos() as u64, delivery));
     }
 
-    /// Handles the available results without waiting. If there are many partitions, checks only some of them.
+    /// Handles the available results without waiting. If there are many partitions, checks only
+    /// some of them.
     pub fn collect_results(&mut self) {
         let begin = if self.next < self.in_flight.len() { self.next } else { 0 };
         let end = self.in_flight.len().min(begin + PARTITIONS_AT_ONCE);

@@ -7,10 +7,11 @@ use anyhow::Result;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use tokio::io::unix::AsyncFd;
 
-/// The schedule that the programs of all clients keep: they wake at each full millisecond, and send the records of that millisecond.
+/// The schedule that the programs of all clients keep: they wake at each full millisecond, and send
+/// the records of that millisecond.
 ///
-/// Tokio's own timer cannot do that. It would often sleep for two milliseconds, so the program would send half as many bursts as its peers,
-/// and would need less CPU time for that reason alone.
+/// Tokio's own timer cannot do that. It would often sleep for two milliseconds, so the program
+/// would send half as many bursts as its peers, and would need less CPU time for that reason alone.
 #[derive(Debug)]
 pub struct Pacer {
     start: Instant,

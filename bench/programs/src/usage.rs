@@ -45,7 +45,9 @@ impl Process {
         let part = part.to_str().context("a path that is not UTF-8")?;
         for entry in std::fs::read_dir("/proc").context("reading /proc")? {
             let entry = entry?;
-            let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
+            let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else {
+                continue;
+            };
             // Ignore processes that have ended meanwhile.
             let Ok(command) = std::fs::read(entry.path().join("cmdline")) else { continue };
             let Ok(name) = std::fs::read_to_string(entry.path().join("comm")) else { continue };
@@ -56,13 +58,14 @@ impl Process {
         anyhow::bail!("no process {program} with {part} on its command line")
     }
 
-    /// The CPU time (user and system) of all its threads so far, including ended ones, in nanoseconds.
+    /// The CPU time (user and system) of all its threads so far, including ended ones, in
+    /// nanoseconds.
     ///
     /// # Errors
     /// The process has ended.
     pub fn cpu(self) -> Result<Duration> {
-        let clock =
-            clock_getcpuclockid(Pid::from_raw(i32::try_from(self.0)?)).context("the process is gone")?;
+        let clock = clock_getcpuclockid(Pid::from_raw(i32::try_from(self.0)?))
+            .context("the process is gone")?;
         Ok(clock_gettime(clock).context("the process is gone")?.into())
     }
 
@@ -71,9 +74,12 @@ impl Process {
     /// # Errors
     /// The process has ended.
     pub fn peak_resident_mb(self) -> Result<f64> {
-        let status =
-            std::fs::read_to_string(format!("/proc/{}/status", self.0)).context("the process is gone")?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no field VmHWM")?;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0))
+            .context("the process is gone")?;
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:"))
+            .context("no field VmHWM")?;
         Ok(line.split_whitespace().next().context("no number")?.parse::<f64>()? / 1024.0)
     }
 }

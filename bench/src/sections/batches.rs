@@ -35,7 +35,8 @@ fn run(bench: &mut Bench) -> Result<()> {
     bench.in_turns(EMPTY_HANDLER, contestants, |one| workload.consume(&topic, one));
 
     let postgres = Postgres::start_or_skip()?.context("PostgreSQL is not installed")?;
-    let workload = Workload { database: Some(postgres.url()), ..Workload::new(bench.scaled(1_000_000)) };
+    let workload =
+        Workload { database: Some(postgres.url()), ..Workload::new(bench.scaled(1_000_000)) };
     let topic = workload.fill(&cluster)?;
     let contestants = vec![Contestant::new(Milena, 5), Contestant::new(Librdkafka, 5)];
     bench.in_turns(INTO_POSTGRES, contestants, |one| Ok(workload.run(Task::Sink, &topic, one)?.0));

@@ -68,7 +68,8 @@ impl Calls {
             self.succeeded_at.first().is_some_and(|first| *first < fault_at),
             "no success before the fault"
         );
-        let longest_pause = self.succeeded_at.windows(2).max_by_key(|pair| pair[1].saturating_sub(pair[0]));
+        let longest_pause =
+            self.succeeded_at.windows(2).max_by_key(|pair| pair[1].saturating_sub(pair[0]));
         Ok(longest_pause.map_or(f64::NAN, |pair| pair[1].saturating_sub(fault_at).as_secs_f64()))
     }
 }
@@ -87,7 +88,8 @@ async fn call_forever(
     consumer.assign([(partition.clone(), StartAt::Beginning)])?;
     let mut member = Consumer::builder(bootstrap).group(group).auto_commit(false).build()?;
     member.subscribe([topic])?;
-    let mut transactional = Producer::builder(bootstrap).transactional(transactional_id).build().await?;
+    let mut transactional =
+        Producer::builder(bootstrap).transactional(transactional_id).build().await?;
     tokio::join!(
         repeat(&sends, async || producer.send(record).await?.await),
         repeat(&calls[0], async || consumer.poll().await),

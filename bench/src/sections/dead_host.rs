@@ -90,8 +90,13 @@ fn probe(kafka: &RealKafka) -> Result<Wire> {
     Wire::connect(&format!("127.0.0.1:{}", kafka.port(1)))
 }
 
-/// Kills the host, and calls `meanwhile` when the topic's leaders have moved. Then brings the host back, and waits for its replicas.
-fn with_dead_host<T>(kafka: &RealKafka, topic: &Topic, meanwhile: impl FnOnce() -> T) -> Result<(Fault, T)> {
+/// Kills the host, and calls `meanwhile` when the topic's leaders have moved. Then brings the host
+/// back, and waits for its replicas.
+fn with_dead_host<T>(
+    kafka: &RealKafka,
+    topic: &Topic,
+    meanwhile: impl FnOnce() -> T,
+) -> Result<(Fault, T)> {
     let mut probe = probe(kafka)?;
     let (packet_loss, at) =
         (PortDown::new((Ipv4Addr::LOCALHOST, kafka.port(DEAD as usize)).into())?, monotonic());
@@ -116,12 +121,16 @@ fn run_across_fault<T>(
     program: impl Fn(&Contestant, &Topic) -> Program,
     after_leader_change: impl FnOnce() -> T,
 ) -> Result<(Fault, T, Vec<FaultRun>)> {
-    let topics = contestants.iter().map(|_| topic_on_dead_host(kafka)).collect::<Result<Vec<_>>>()?;
+    let topics =
+        contestants.iter().map(|_| topic_on_dead_host(kafka)).collect::<Result<Vec<_>>>()?;
     let running: Vec<_> =
         contestants.iter().zip(&topics).map(|(one, topic)| program(one, topic).start()).collect();
     thread::sleep(FAULT_AFTER);
     let (fault, (outcome, ended)) = with_dead_host(kafka, &topics[0], || {
-        (after_leader_change(), running.into_iter().map(|running| running?.wait()).collect::<Vec<_>>())
+        (
+            after_leader_change(),
+            running.into_iter().map(|running| running?.wait()).collect::<Vec<_>>(),
+        )
     })?;
     Ok((
         fault,
@@ -130,16 +139,18 @@ fn run_across_fault<T>(
     ))
 }
 
-/// Many topics slow the brokers' leader change by a fraction of a second. That would be most of Milena's wait, and is little of a peer's.
+/// Many topics slow the brokers' leader change by a fraction of a second. That would be most of
+/// Milena's wait, and is little of a peer's.
 fn round(bench: &mut Bench) -> Result<()> {
     let kafka = bench.kafka(3)?;
     add_first_plausible(bench, || {
         let topic = topic_on_dead_host(&kafka)?;
         let callers = Callers::start(probe(&kafka)?, DEAD, &topic)?;
-        let (fault, calls, mut outcomes) = one_loop(&kafka, &Contestant::all(&[Client::Milena]), || {
-            thread::sleep(WATCH_TIME);
-            callers.stop()
-        })?;
+        let (fault, calls, mut outcomes) =
+            one_loop(&kafka, &Contestant::all(&[Client::Milena]), || {
+                thread::sleep(WATCH_TIME);
+                callers.stop()
+            })?;
         for (case, calls) in CASES.into_iter().zip(calls?) {
             let figures = |worst_s| wait_figures(&fault, worst_s, calls.errors.into());
             let figures = calls.resumed_s(fault.at).map(figures);
@@ -161,16 +172,24 @@ struct Outcome {
     figures: Result<Figures>,
 }
 
-/// Plays a fault, and adds its outcomes unless a client seems to have recovered before the election.
+/// Plays a fault, and adds its outcomes unless a client seems to have recovered before the
+/// election.
 ///
-/// No client can do that. Either it was not sending yet when the host died, or the probe has seen the election late. So the other figures of
-/// that fault cannot be trusted either, and it is played again.
-fn add_first_plausible(bench: &mut Bench, mut play: impl FnMut() -> Result<Vec<Outcome>>) -> Result<()> {
+/// No client can do that. Either it was not sending yet when the host died, or the probe has seen
+/// the election late. So the other figures of that fault cannot be trusted either, and it is played
+/// again.
+fn add_first_plausible(
+    bench: &mut Bench,
+    mut play: impl FnMut() -> Result<Vec<Outcome>>,
+) -> Result<()> {
     for _ in 0..FAULT_ATTEMPTS {
         let outcomes = play()?;
-        let is_early = |outcome: &&Outcome| outcome.figures.as_ref().is_ok_and(|all| all.get("late_s") < 0.0);
+        let is_early =
+            |outcome: &&Outcome| outcome.figures.as_ref().is_ok_and(|all| all.get("late_s") < 0.0);
         if let Some(Outcome { case, client, .. }) = outcomes.iter().find(is_early) {
-            eprintln!("{case}, {client}: it has recovered before the election, so the round is rejected");
+            eprintln!(
+                "{case}, {client}: it has recovered before the election, so the round is rejected"
+            );
             continue;
         }
 
@@ -201,7 +220,8 @@ fn one_loop<T>(
         "0,3",
     ]);
     let program = |one: &Contestant, topic: &Topic| workload.program(Task::Produce, topic, one);
-    let (fault, outcome, runs) = run_across_fault(kafka, contestants, program, after_leader_change)?;
+    let (fault, outcome, runs) =
+        run_across_fault(kafka, contestants, program, after_leader_change)?;
     let judge = |client, FaultRun { topic, ended }| {
         let (figures, found) = (ended?.figures()?, topic.read_new()?);
         let acknowledged = figures.get("ok") as u64;
@@ -213,11 +233,19 @@ fn one_loop<T>(
             verdict.lost + verdict.twice + verdict.disordered.unwrap_or(0) == 0,
             "read back: {verdict:?}"
         );
-        Ok(wait_figures(&fault, figures.get("sick_max_ms") / 1e3, (workload.records - acknowledged) as f64))
+        Ok(wait_figures(
+            &fault,
+            figures.get("sick_max_ms") / 1e3,
+            (workload.records - acknowledged) as f64,
+        ))
     };
     let mut outcomes = Vec::new();
     for (one, run) in contestants.iter().zip(runs) {
-        outcomes.push(Outcome { case: PRODUCER, client: one.name.clone(), figures: judge(one.client, run) });
+        outcomes.push(Outcome {
+            case: PRODUCER,
+            client: one.name.clone(),
+            figures: judge(one.client, run),
+        });
     }
     Ok((fault, outcome, outcomes))
 }
@@ -239,8 +267,13 @@ fn two_loops(bench: &mut Bench) -> Result<()> {
     Ok(())
 }
 
-/// Reads the acknowledgements of each second: `healthy/s: 1 2 3 | sick/s: 1 2 3`. The last second may be incomplete.
-fn loop_figures(FaultRun { topic, ended }: FaultRun, healthy_rate: f64, moved_s: f64) -> Result<Figures> {
+/// Reads the acknowledgements of each second: `healthy/s: 1 2 3 | sick/s: 1 2 3`. The last second
+/// may be incomplete.
+fn loop_figures(
+    FaultRun { topic, ended }: FaultRun,
+    healthy_rate: f64,
+    moved_s: f64,
+) -> Result<Figures> {
     let stdout = ended?.stdout;
     let loops = stdout
         .split("err")
@@ -250,12 +283,14 @@ fn loop_figures(FaultRun { topic, ended }: FaultRun, healthy_rate: f64, moved_s:
     let [healthy, sick] = <[&str; 2]>::from(loops).map(|text| -> Vec<f64> {
         text.split(|c: char| !c.is_ascii_digit()).filter_map(|word| word.parse().ok()).collect()
     });
-    let verdict = topic.read_new()?.judge_counted(u64::MAX, healthy.iter().chain(&sick).sum::<f64>() as u64);
+    let verdict =
+        topic.read_new()?.judge_counted(u64::MAX, healthy.iter().chain(&sick).sum::<f64>() as u64);
     ensure!(verdict.lost == 0, "read back: {verdict:?}");
     let (before, healthy) =
         healthy.split_at_checked(FAULT_AFTER.as_secs() as usize).context("too few seconds")?;
     ensure!(before.iter().any(|count| *count > 0.0), "no acknowledgement before the fault");
-    let percents: Vec<f64> = healthy.iter().rev().skip(1).map(|count| 100.0 * count / healthy_rate).collect();
+    let percents: Vec<f64> =
+        healthy.iter().rev().skip(1).map(|count| 100.0 * count / healthy_rate).collect();
     let mean = percents.iter().sum::<f64>() / percents.len() as f64;
     // Records that were in flight at the fault can make it a little more than 100.
     Ok(TWO_LOOPS.figures([mean.round().min(100.0), quantile(&percents, 0.0), moved_s]))

@@ -25,7 +25,8 @@ formatting its storage, and its JVMs use options for a quick start.",
 
 pub const KAFKA_START: &str = "Apache Kafka";
 
-/// Sends a record with a new producer. Returns the milliseconds from `start` to its acknowledgement.
+/// Sends a record with a new producer. Returns the milliseconds from `start` to its
+/// acknowledgement.
 async fn first_ack_ms(bootstrap: &str, topic: &str, start: Instant) -> Result<f64> {
     let producer = Producer::builder(bootstrap).set("linger.ms", "0").build()?;
     producer.send(Record::to(topic).value("first")).await?.await?;
@@ -44,8 +45,9 @@ fn start(bench: &mut Bench) -> Result<()> {
             let data = tempfile::tempdir_in(programs_folder())?;
             let millis = block_on(async {
                 let (start, builder) = (Instant::now(), EmbeddedCluster::builder());
-                let cluster =
-                    if is_on_disk { builder.data_dir(data.path()) } else { builder }.start().await?;
+                let cluster = if is_on_disk { builder.data_dir(data.path()) } else { builder }
+                    .start()
+                    .await?;
                 cluster.create_topic("first", 1, 3).await?;
                 first_ack_ms(&cluster.bootstrap(), "first", start).await
             })?;

@@ -57,11 +57,14 @@ fn transactions(bench: &mut Bench) -> Result<()> {
     let cluster = kafka(bench, 1)?;
     let run = |one: &Contestant, seconds: u64| -> Result<Vec<f64>> {
         let topic = cluster.topic(6)?;
-        let program = one.program(Task::Transact).args([&cluster.bootstrap, &topic.name]).args([seconds]);
+        let program =
+            one.program(Task::Transact).args([&cluster.bootstrap, &topic.name]).args([seconds]);
         let numbers = program.run()?.numbers()?;
         // The coordinator writes the last markers after its response.
         thread::sleep(MARKER_TIME);
-        topic.read_new_transactions()?.expect(numbers.len() as u64 / 3 * RECORDS_PER_TRANSACTION as u64)?;
+        topic
+            .read_new_transactions()?
+            .expect(numbers.len() as u64 / 3 * RECORDS_PER_TRANSACTION as u64)?;
         Ok(numbers)
     };
     // The broker's JVM compiles the coordinator in this run.

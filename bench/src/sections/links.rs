@@ -83,7 +83,10 @@ fn workload(records: u64, partitions: i32) -> Workload {
 /// Creates a topic with batches like those of Java's default producer.
 fn fill(workload: &Workload, cluster: &Cluster) -> Result<Topic> {
     let partitions = workload.partitions.to_string();
-    workload.clone().producer(&["-Xmilena.batch.max.records=16", "--partitions", &partitions]).fill(cluster)
+    workload
+        .clone()
+        .producer(&["-Xmilena.batch.max.records=16", "--partitions", &partitions])
+        .fill(cluster)
 }
 
 fn with_defaults() -> Vec<Contestant> {
@@ -91,7 +94,8 @@ fn with_defaults() -> Vec<Contestant> {
 }
 
 fn with_defaults_and_tuned(tuning: &'static [&'static str]) -> Vec<Contestant> {
-    let tuned = Contestant::all(&Client::ALL[1..]).into_iter().map(|peer| peer.variant("tuned", tuning));
+    let tuned =
+        Contestant::all(&Client::ALL[1..]).into_iter().map(|peer| peer.variant("tuned", tuning));
     with_defaults().into_iter().chain(tuned).collect()
 }
 
@@ -101,8 +105,11 @@ fn long_proxy(cluster: &Cluster) -> Result<Proxy> {
 }
 
 fn narrow_proxy(cluster: &Cluster, link: Link) -> Result<Proxy> {
-    let listen =
-        ListenOptions { has_small_buffer: true, has_small_segments: true, ..ListenOptions::default() };
+    let listen = ListenOptions {
+        has_small_buffer: true,
+        has_small_segments: true,
+        ..ListenOptions::default()
+    };
     Proxy::start(&cluster.bootstrap, link, listen)
 }
 
@@ -110,7 +117,8 @@ fn narrow_link(bytes_per_second: u32) -> Link {
     Link { uplink: Some(bytes_per_second), downlink: Some(bytes_per_second), ..Link::default() }
 }
 
-/// The seconds from the first Fetch or Produce request. It is an error if the records went around the proxy.
+/// The seconds from the first Fetch or Produce request. It is an error if the records went around
+/// the proxy.
 fn transfer_seconds(proxy: &Proxy, records: f64, ended_at: Instant) -> Result<f64> {
     let (traffic, bytes) = (proxy.traffic(), proxy.carried_bytes());
     ensure!(bytes as f64 >= records * SIZE as f64, "the proxy has carried only {bytes} bytes");
@@ -123,7 +131,10 @@ fn long_link(bench: &mut Bench) -> Result<()> {
         let proxy = long_proxy(&cluster)?;
         let (mut figures, ended_at) = workload.behind(&proxy).run(task, topic, one)?;
         let records = figures.get("records");
-        figures.set("mb_per_s", records * SIZE as f64 / 1e6 / transfer_seconds(&proxy, records, ended_at)?);
+        figures.set(
+            "mb_per_s",
+            records * SIZE as f64 / 1e6 / transfer_seconds(&proxy, records, ended_at)?,
+        );
         Ok(figures)
     };
     let contestants = |tuning| Contestant::screened(with_defaults_and_tuned(tuning));
@@ -163,8 +174,10 @@ fn round_trips(bench: &mut Bench) -> Result<()> {
             workload.run(task, if task == Task::Produce { &growing } else { &full }, one)?;
             let traffic = proxy.traffic();
             // With one record, each Produce response before the last one is an error.
-            let arrival =
-                traffic.last_ack.or(traffic.first_record).context("no record has passed the proxy")?;
+            let arrival = traffic
+                .last_ack
+                .or(traffic.first_record)
+                .context("no record has passed the proxy")?;
             let time = arrival.at - traffic.connected_at.context("no connection")?;
             Ok(ROUND_TRIPS.figures([arrival.round_trips.into(), time.as_secs_f64() * 1e3]))
         });
@@ -204,9 +217,13 @@ fn narrow_links(bench: &mut Bench) -> Result<()> {
         });
     }
     run_side_by_side(bench, &cases);
-    // This case needs a calm machine: a program that starts slowly sends all its records at once, before the fault.
+    // This case needs a calm machine: a program that starts slowly sends all its records at once,
+    // before the fault.
     let run = Box::new(|one: &Contestant| change_address(cluster, one));
-    run_side_by_side(bench, &[Case { name: NEW_ADDRESS.to_owned(), contestants: with_defaults(), run }]);
+    run_side_by_side(
+        bench,
+        &[Case { name: NEW_ADDRESS.to_owned(), contestants: with_defaults(), run }],
+    );
     Ok(())
 }
 
@@ -218,7 +235,11 @@ fn run_side_by_side(bench: &mut Bench, cases: &[Case<'_>]) {
             for one in (0..bench.rounds(ROUNDS)).flat_map(|_| contestants) {
                 runs.push((name, &one.name, scope.spawn(move || run(one))));
                 // Only the starts need CPU time.
-                thread::sleep(Duration::from_millis(if one.client == Client::Java { 700 } else { 80 }));
+                thread::sleep(Duration::from_millis(if one.client == Client::Java {
+                    700
+                } else {
+                    80
+                }));
             }
         }
         for (case, client, run) in runs {
@@ -227,7 +248,8 @@ fn run_side_by_side(bench: &mut Bench, cases: &[Case<'_>]) {
     });
 }
 
-/// Returns `None` for a client that has begun its transfer, and then has crashed or has not ended in time.
+/// Returns `None` for a client that has begun its transfer, and then has crashed or has not ended
+/// in time.
 fn finished(outcome: Result<Ended>, proxy: &Proxy, one: &Contestant) -> Result<Option<Ended>> {
     match outcome {
         Err(error) if proxy.traffic().first_transfer_at.is_some() => {
@@ -249,11 +271,19 @@ fn delivered(workload: &Workload, topic: &Topic, ended: Option<&Ended>) -> Resul
     let acknowledged =
         ended.map_or(Ok(found.len() as f64), |ended| ended.figures().map(|all| all.get("ok")))?;
     let verdict = found.judge_counted(workload.records, acknowledged as u64);
-    ensure!(acknowledged.is_finite() && verdict.lost + verdict.twice == 0, "read back: {verdict:?}");
+    ensure!(
+        acknowledged.is_finite() && verdict.lost + verdict.twice == 0,
+        "read back: {verdict:?}"
+    );
     Ok(acknowledged)
 }
 
-fn produce_narrow(workload: &Workload, link: Link, cluster: &Cluster, one: &Contestant) -> Result<Figures> {
+fn produce_narrow(
+    workload: &Workload,
+    link: Link,
+    cluster: &Cluster,
+    one: &Contestant,
+) -> Result<Figures> {
     let (topic, proxy) = (cluster.topic(workload.partitions)?, narrow_proxy(cluster, link)?);
     let program = workload.clone().behind(&proxy).program(Task::Produce, &topic, one);
     let ended = finished(program.run_within(NARROW_TIMEOUT), &proxy, one)?;
@@ -263,7 +293,12 @@ fn produce_narrow(workload: &Workload, link: Link, cluster: &Cluster, one: &Cont
     Ok(NARROW.figures([share, f64::NAN, workload.records as f64 - records, ended.is_none().into()]))
 }
 
-fn consume_narrow(workload: &Workload, link: Link, topic: &Topic, one: &Contestant) -> Result<Figures> {
+fn consume_narrow(
+    workload: &Workload,
+    link: Link,
+    topic: &Topic,
+    one: &Contestant,
+) -> Result<Figures> {
     let proxy = narrow_proxy(&topic.cluster, link)?;
     let program = workload.clone().behind(&proxy).program(Task::Consume, topic, one);
     let Some(ended) = finished(program.run_within(NARROW_TIMEOUT), &proxy, one)? else {
@@ -284,8 +319,9 @@ fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
     };
     // The JVM also looks up the name of this machine.
     let others = std::fs::read_to_string("/etc/hosts")?;
-    let point_to =
-        |proxy: &Proxy| std::fs::write(&hosts, format!("{} {BROKER_NAME}\n{others}", proxy.address().ip()));
+    let point_to = |proxy: &Proxy| {
+        std::fs::write(&hosts, format!("{} {BROKER_NAME}\n{others}", proxy.address().ip()))
+    };
     let old = proxy_at(2, 0)?;
     let new = proxy_at(3, old.address().port())?;
     point_to(&old)?;
@@ -295,7 +331,9 @@ fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
     // A second after the first acknowledgement, the client has finished its start.
     while old.traffic().first_ack.is_none_or(|ack| ack.at.elapsed() < Duration::from_secs(1)) {
         if !running.is_running()? {
-            return running.wait().and_then(|_| anyhow::bail!("the program has ended before the fault"));
+            return running
+                .wait()
+                .and_then(|_| anyhow::bail!("the program has ended before the fault"));
         }
         thread::sleep(Duration::from_millis(100));
     }
@@ -304,7 +342,8 @@ fn change_address(cluster: &Cluster, one: &Contestant) -> Result<Figures> {
     point_to(&new)?;
     let changed_at = Instant::now();
     let ended = finished(running.wait(), &old, one)?;
-    let resumed_s = new.traffic().first_ack.map_or(f64::NAN, |ack| (ack.at - changed_at).as_secs_f64());
+    let resumed_s =
+        new.traffic().first_ack.map_or(f64::NAN, |ack| (ack.at - changed_at).as_secs_f64());
     let failed = workload.records as f64 - delivered(&workload, &topic, ended.as_ref())?;
     ensure!(resumed_s.is_finite() || failed > 0.0, "all records were delivered before the fault");
     Ok(NARROW.figures([f64::NAN, resumed_s, failed, ended.is_none().into()]))

@@ -1,4 +1,5 @@
-//! The work that services do: keyed and compressed records of 1 kB over TLS, which are awaited or come at a moderate rate.
+//! The work that services do: keyed and compressed records of 1 kB over TLS, which are awaited or
+//! come at a moderate rate.
 
 use std::thread;
 use std::time::Duration;
@@ -74,9 +75,14 @@ fn run(bench: &mut Bench) -> Result<()> {
     let topic = setup.cluster.topic(PARTITIONS)?;
 
     // The broker's JVM compiles its cipher and its codecs in these runs.
-    for (records, codec, tasks) in [(150_000, "lz4", "256"), (20_000, "zstd", "16"), (10_000, "lz4", "1")] {
-        let workload = setup.workload(bench.scaled(records), codec, &["--tasks", tasks, "--no-linger"]);
-        workload.run(Task::Service, &topic, &Contestant::new(Client::Milena, 1)).context("the warm-up")?;
+    for (records, codec, tasks) in
+        [(150_000, "lz4", "256"), (20_000, "zstd", "16"), (10_000, "lz4", "1")]
+    {
+        let workload =
+            setup.workload(bench.scaled(records), codec, &["--tasks", tasks, "--no-linger"]);
+        workload
+            .run(Task::Service, &topic, &Contestant::new(Client::Milena, 1))
+            .context("the warm-up")?;
     }
 
     let cases: [(&str, u64, &str, &[&str]); 5] = [
@@ -92,15 +98,19 @@ fn run(bench: &mut Bench) -> Result<()> {
 
     let link = Link { round_trip: LONG_ROUND_TRIP, ..Link::default() };
     let proxy = Proxy::start(&setup.cluster.bootstrap, link, ListenOptions::default())?;
-    let workload = Workload { tls: None, ..setup.workload(bench.scaled(3_000), "lz4", &["--rate", "1000"]) };
+    let workload =
+        Workload { tls: None, ..setup.workload(bench.scaled(3_000), "lz4", &["--rate", "1000"]) };
     produce(bench, LONG_LINK, &workload.behind(&proxy), &topic);
 
     follow(bench, &setup);
 
-    // The first run gives each partition its first batch, for which the broker must prepare the log.
+    // The first run gives each partition its first batch, for which the broker must prepare the
+    // log.
     let topic = setup.cluster.topic(bench.scaled(2_000) as i32)?;
     let workload = setup.workload(bench.scaled(60_000), "lz4", &["--rate", "20000"]);
-    workload.run(Task::Service, &topic, &Contestant::new(Client::Milena, 1)).context("the warm-up")?;
+    workload
+        .run(Task::Service, &topic, &Contestant::new(Client::Milena, 1))
+        .context("the warm-up")?;
     produce(bench, MANY_PARTITIONS, &workload, &topic);
     Ok(())
 }

@@ -70,7 +70,8 @@ pub const TLS: Section = Section {
         secured.consume(&secured.fill(&cluster)?, &Contestant::new(Milena, 1))?;
         let mut contestants = screened(&Client::WITHOUT_KRAFKA);
         contestants.insert(1, Contestant::new(Milena, ROUNDS).variant("no TLS", &[]));
-        let workload = |one: &Contestant| if one.name.ends_with("no TLS") { &plain } else { &secured };
+        let workload =
+            |one: &Contestant| if one.name.ends_with("no TLS") { &plain } else { &secured };
         bench.in_turns("produce, TLS", contestants.clone(), |one| {
             workload(one).produce(&cluster.topic(6)?, one)
         });
@@ -104,10 +105,17 @@ pub const KEYS_AND_LZ4: &str = "produce, three brokers, keys and lz4";
 pub const THREE_BROKERS: Section = Section {
     name: "three-brokers",
     title: "Three brokers",
-    text: "The base case with three replicas of each partition. The broker's CPU is that of all three.",
+    text: "The base case with three replicas of each partition. The broker's CPU is that of all \
+        three.",
     run: |bench| {
         let cluster = kafka(bench, 3)?;
-        both(bench, "three brokers", &cluster, &Workload::new(bench.scaled(1_000_000)), &Client::ALL)
+        both(
+            bench,
+            "three brokers",
+            &cluster,
+            &Workload::new(bench.scaled(1_000_000)),
+            &Client::ALL,
+        )
     },
     ..VARIATIONS
 };
@@ -149,12 +157,14 @@ fn screened(clients: &[Client]) -> Vec<Contestant> {
     Contestant::screened(Contestant::all(clients))
 }
 
-/// All clients, and librdkafka and the drop-in also in their asynchronous form. The runs of the two fastest are short, so they get more.
+/// All clients, and librdkafka and the drop-in also in their asynchronous form. The runs of the two
+/// fastest are short, so they get more.
 fn with_drop_in(form: &str, arguments: &'static [&'static str]) -> Vec<Contestant> {
     let mut contestants = Vec::from(Client::FASTEST.map(|client| Contestant::new(client, 5)));
     contestants.extend(Contestant::all(&[Java, Confluent, Krafka, Librdkafka, DropIn]));
-    contestants
-        .extend(Contestant::all(&[Librdkafka, DropIn]).into_iter().map(|one| one.variant(form, arguments)));
+    contestants.extend(
+        Contestant::all(&[Librdkafka, DropIn]).into_iter().map(|one| one.variant(form, arguments)),
+    );
     contestants
 }
 
@@ -162,7 +172,9 @@ fn with_drop_in(form: &str, arguments: &'static [&'static str]) -> Vec<Contestan
 fn share_of(workload: &Workload, contestant: &Contestant) -> Workload {
     let divisor = match contestant.client {
         Krafka => 4,
-        Librdkafka | DropIn if contestant.name.ends_with("future") || contestant.name.ends_with("stream") => {
+        Librdkafka | DropIn
+            if contestant.name.ends_with("future") || contestant.name.ends_with("stream") =>
+        {
             2
         }
         _ => 1,
@@ -209,7 +221,8 @@ fn both(
 
 fn production(bench: &mut Bench) -> Result<()> {
     let (cluster, values) = (kafka(bench, 3)?, write_values(bench)?);
-    // A run must end within its timeout also on two slow cores, where a peer may send less than 100,000 records a second.
+    // A run must end within its timeout also on two slow cores, where a peer may send less than
+    // 100,000 records a second.
     let records = bench.scaled(3_000_000);
     let run = |records: u64, one: &Contestant| {
         let records = if one.client == Java { records / 3 } else { records };
@@ -217,8 +230,11 @@ fn production(bench: &mut Bench) -> Result<()> {
         let workload = Workload { partitions: 48, ..Workload::new(records) }.producer(&arguments);
         workload.produce(&cluster.topic(workload.partitions)?, one)
     };
-    let contestants =
-        vec![Contestant::new(Milena, 5), Contestant::new(FranzGo, 5), Contestant::new(Java, ROUNDS)];
+    let contestants = vec![
+        Contestant::new(Milena, 5),
+        Contestant::new(FranzGo, 5),
+        Contestant::new(Java, ROUNDS),
+    ];
     for one in contestants.iter().filter(|one| Client::FASTEST.contains(&one.client)) {
         run(records / 2, one).with_context(|| format!("the warm-up of {}", one.name))?;
     }
@@ -235,7 +251,8 @@ fn variations(bench: &mut Bench) -> Result<()> {
         _ => one,
     });
     consume(bench, "16 KiB", &cluster, &workload, with_checksums.collect())?;
-    let workload = Workload::new(bench.scaled(1_000_000)).producer(&["--codec", "lz4", "--values", &values]);
+    let workload =
+        Workload::new(bench.scaled(1_000_000)).producer(&["--codec", "lz4", "--values", &values]);
     both(bench, "lz4", &cluster, &workload, &Client::ALL)
 }
 
@@ -255,11 +272,13 @@ fn partitions(bench: &mut Bench) -> Result<()> {
     Ok(())
 }
 
-/// Writes the text for the values, and returns its path. It is longer than a batch, so that a codec cannot just repeat it.
+/// Writes the text for the values, and returns its path. It is longer than a batch, so that a codec
+/// cannot just repeat it.
 pub fn write_values(bench: &Bench) -> Result<String> {
     let (mut text, mut random) = (String::new(), 1_u64);
     while text.len() < 4 << 20 {
-        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        random =
+            random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let (order, customer, cents) = (random >> 24, random % 999_983, random % 9_973);
         let state = ["created", "paid", "shipped"][(random % 3) as usize];
         write!(

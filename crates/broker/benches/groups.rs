@@ -1,7 +1,8 @@
-//! What groups cost: a heartbeat of each protocol with ten groups and with 25,000, a rebalance, and the loading of committed offsets.
+//! What groups cost: a heartbeat of each protocol with ten groups and with 25,000, a rebalance, and
+//! the loading of committed offsets.
 //!
-//! `cargo bench -p milena-broker --bench groups`. One embedded broker on a real disk, one partition of `__consumer_offsets`, requests
-//! over a socket, 50 heartbeats at a time, to all groups in turn.
+//! `cargo bench -p milena-broker --bench groups`. One embedded broker on a real disk, one partition
+//! of `__consumer_offsets`, requests over a socket, 50 heartbeats at a time, to all groups in turn.
 //! The start with offsets is compared with one without; nothing is asserted.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
@@ -35,7 +36,8 @@ const COMMITS: i64 = 1_000;
 const PARTITIONS: i32 = 1_000;
 
 fn main() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
         heartbeats(join, |response| response.error_code).await;
         heartbeats(join_consumer_group, |response| response.error_code).await;
@@ -106,9 +108,18 @@ fn joining(group_id: String, member_id: String) -> ConsumerGroupHeartbeatRequest
 }
 
 /// A KIP-848 group with one member, and its heartbeat.
-async fn join_consumer_group(client: &mut Client, group_id: String) -> ConsumerGroupHeartbeatRequest {
-    let member_epoch = client.call(1, &joining(group_id.clone(), "m".to_owned())).await.member_epoch;
-    ConsumerGroupHeartbeatRequest { group_id, member_id: "m".to_owned(), member_epoch, ..Default::default() }
+async fn join_consumer_group(
+    client: &mut Client,
+    group_id: String,
+) -> ConsumerGroupHeartbeatRequest {
+    let member_epoch =
+        client.call(1, &joining(group_id.clone(), "m".to_owned())).await.member_epoch;
+    ConsumerGroupHeartbeatRequest {
+        group_id,
+        member_id: "m".to_owned(),
+        member_epoch,
+        ..Default::default()
+    }
 }
 
 /// Members join a KIP-848 group one after another, and send heartbeats until each has its share.
@@ -116,13 +127,18 @@ async fn rebalance() {
     let (members, share) = (1_000, 10);
     let dir = tempfile::tempdir().unwrap();
     let (broker, mut client) = start_with_topic(dir.path(), members * share).await;
-    let mut waiting: VecDeque<_> = (0..members).map(|id| joining("g".to_owned(), id.to_string())).collect();
+    let mut waiting: VecDeque<_> =
+        (0..members).map(|id| joining("g".to_owned(), id.to_string())).collect();
     let (started, mut slowest) = (Instant::now(), Duration::ZERO);
     while let Some(member) = waiting.pop_front() {
         let sent = Instant::now();
         let assignment = client.call(1, &member).await.assignment.unwrap();
         slowest = slowest.max(sent.elapsed());
-        if assignment.topic_partitions.first().is_none_or(|topic| topic.partitions.len() != share as usize) {
+        if assignment
+            .topic_partitions
+            .first()
+            .is_none_or(|topic| topic.partitions.len() != share as usize)
+        {
             waiting.push_back(member);
         }
     }
@@ -187,7 +203,10 @@ async fn loading(dir: &Path) {
     let with = start_time(dir).await;
     let records = COMMITS * i64::from(PARTITIONS);
     let loading = with.saturating_sub(without).as_secs_f64();
-    println!("{records} offsets: {loading:.2} s to load, {:.2} M records/s", records as f64 / loading / 1e6);
+    println!(
+        "{records} offsets: {loading:.2} s to load, {:.2} M records/s",
+        records as f64 / loading / 1e6
+    );
 }
 
 /// How long a broker needs until it serves: the offsets are loaded by then.

@@ -1,4 +1,5 @@
-//! Starts a broker on a directory and prints its address. Shuts it down at the end of standard input.
+//! Starts a broker on a directory and prints its address. Shuts it down at the end of standard
+//! input.
 //!
 //! `cargo run -p milena-broker --example broker -- DIR [PORT] [every-batch|os|MILLISECONDS]`
 

@@ -20,7 +20,9 @@ use crate::faults::{BrokerFaults, Host};
 use crate::kafka_apis::KafkaApis;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo};
 use crate::metrics::MetricsWriter;
-use crate::network::{BoundListener, BrokerConnector, ListenerSecurity, RequestHandler, SocketServer};
+use crate::network::{
+    BoundListener, BrokerConnector, ListenerSecurity, RequestHandler, SocketServer,
+};
 use crate::node::{
     Background, BrokerContext, DataDir, DataDirState, Membership, RegistryOwner, RunningBroker,
     create_context, reject_foreign_files, start_controlled_shutdown,
@@ -34,15 +36,16 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a controlled shutdown waits for responses to requests that were already read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a starting broker waits for the result of its first login. The other broker may be paused.
+/// How long a starting broker waits for the result of its first login. The other broker may be
+/// paused.
 const LOGIN_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long [`Broker::create_topic`] waits for the leaders.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running broker.
 ///
-/// Dropping it has the effect of kill −9 on a process: its tasks end, nothing is flushed, and the next start recovers the logs. Use
-/// [`shutdown`](Self::shutdown) for a controlled shutdown.
+/// Dropping it has the effect of kill −9 on a process: its tasks end, nothing is flushed, and the
+/// next start recovers the logs. Use [`shutdown`](Self::shutdown) for a controlled shutdown.
 #[derive(Debug)]
 pub struct Broker {
     // The fields are dropped in this order: first the tasks, then what they use.
@@ -82,16 +85,19 @@ impl StartedOrJoined {
 }
 
 impl Broker {
-    /// Starts a broker: locks its directory, recovers the logs and opens the listeners. The broker is ready when this returns.
+    /// Starts a broker: locks its directory, recovers the logs and opens the listeners. The broker
+    /// is ready when this returns.
     ///
     /// Waits for a short time if another broker on the same directory or port is still stopping.
     ///
-    /// Raises the soft limit of this process for open files to the hard limit, because each connection needs a file descriptor.
-    /// [`BrokerConfig::max_open_log_files`] limits the open files of the logs.
+    /// Raises the soft limit of this process for open files to the hard limit, because each
+    /// connection needs a file descriptor. [`BrokerConfig::max_open_log_files`] limits the open
+    /// files of the logs.
     ///
     /// # Errors
-    /// [`BrokerError::DataDirInUse`] if another broker uses the directory, [`BrokerError::ForeignFile`] if another program does,
-    /// [`BrokerError::Bind`] if an address is in use, or an error of the disk.
+    /// [`BrokerError::DataDirInUse`] if another broker uses the directory,
+    /// [`BrokerError::ForeignFile`] if another program does, [`BrokerError::Bind`] if an address is
+    /// in use, or an error of the disk.
     pub async fn start(config: BrokerConfig) -> Result<Self, BrokerError> {
         config.validate()?;
         check_owner(&config.file_system, &config.data_dir, &[]).await?;
@@ -100,8 +106,9 @@ impl Broker {
         Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await
     }
 
-    /// Like [`start`](Self::start), for a broker of a cluster with a shared registry. When this returns, the broker accepts connections.
-    /// It answers clients as soon as the controller has sent it the metadata.
+    /// Like [`start`](Self::start), for a broker of a cluster with a shared registry. When this
+    /// returns, the broker accepts connections. It answers clients as soon as the controller has
+    /// sent it the metadata.
     pub(crate) async fn start_in(
         config: BrokerConfig,
         registry: Arc<ClusterRegistry>,
@@ -112,12 +119,13 @@ impl Broker {
         Self::start_on(config, data_dir, RegistryOwner::Shared(registry), faults).await
     }
 
-    /// Starts a broker on a directory, or returns the address of the one that is running there, in this process or another. Several
-    /// processes can call this at the same time: one starts the broker, the others use it.
+    /// Starts a broker on a directory, or returns the address of the one that is running there, in
+    /// this process or another. Several processes can call this at the same time: one starts the
+    /// broker, the others use it.
     ///
     /// # Errors
-    /// Like [`start`](Self::start). [`BrokerError::DataDirInUse`] only if the other broker neither becomes ready nor
-    /// stops.
+    /// Like [`start`](Self::start). [`BrokerError::DataDirInUse`] only if the other broker neither
+    /// becomes ready nor stops.
     pub async fn start_or_join(config: BrokerConfig) -> Result<StartedOrJoined, BrokerError> {
         config.validate()?;
         check_owner(&config.file_system, &config.data_dir, &[]).await?;
@@ -126,13 +134,15 @@ impl Broker {
             let in_use = match lock(&files, &config.data_dir).await {
                 Ok(data_dir) => {
                     let faults = BrokerFaults::none(config.node_id);
-                    let broker = Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await?;
+                    let broker =
+                        Self::start_on(config, data_dir, RegistryOwner::Alone, faults).await?;
                     return Ok(StartedOrJoined::Started(Box::new(broker)));
                 }
                 Err(error @ BrokerError::DataDirInUse { .. }) => error,
                 Err(error) => return Err(error),
             };
-            // Another process is checking the directory, or its broker is starting or stopping. Try again soon.
+            // Another process is checking the directory, or its broker is starting or stopping. Try
+            // again soon.
             if let DataDirState::Running(broker) = DataDirState::of(&config.data_dir)? {
                 return Ok(StartedOrJoined::Joined(broker));
             }
@@ -143,7 +153,8 @@ impl Broker {
         }
     }
 
-    /// The future is large. Without the box, the future of each test that starts a cluster would have over 20 kB.
+    /// The future is large. Without the box, the future of each test that starts a cluster would
+    /// have over 20 kB.
     fn start_on(
         config: BrokerConfig,
         data_dir: DataDir,
@@ -204,7 +215,8 @@ impl Broker {
             &context.clock,
         );
         let background = Background::start(&context);
-        // Wait until the groups are loaded, so that the clients of a restarted broker do not get COORDINATOR_LOAD_IN_PROGRESS.
+        // Wait until the groups are loaded, so that the clients of a restarted broker do not get
+        // COORDINATOR_LOAD_IN_PROGRESS.
         context.groups.runtime().wait_until_loaded().await;
         context.transactions.runtime().wait_until_loaded().await;
         let period = context.registry.heartbeat_interval();
@@ -217,13 +229,18 @@ impl Broker {
         })
         .await;
         match announced {
-            // The start itself may have used up the reserve. Keep running, because clients can connect without the announcement file.
+            // The start itself may have used up the reserve. Keep running, because clients can
+            // connect without the announcement file.
             Err(error) if is_disk_full(&error) => {
                 tracing::warn!(%error, "other processes cannot find this broker by its data directory");
             }
             other => other?,
         }
-        tracing::info!(node_id = broker.node_id(), bootstrap = broker.bootstrap(), "the broker is ready");
+        tracing::info!(
+            node_id = broker.node_id(),
+            bootstrap = broker.bootstrap(),
+            "the broker is ready"
+        );
         Ok(broker)
     }
 
@@ -237,7 +254,8 @@ impl Broker {
         self.context.metadata_cache.load().cluster_id().to_owned()
     }
 
-    /// Creates a topic, and waits until it accepts requests. −1 stands for `num.partitions` or `default.replication.factor`.
+    /// Creates a topic, and waits until it accepts requests. −1 stands for `num.partitions` or
+    /// `default.replication.factor`.
     ///
     /// # Errors
     /// [`BrokerError::Refused`], for example if the topic exists.
@@ -255,8 +273,11 @@ impl Broker {
             assignments: Vec::new(),
             configs: Vec::new(),
         };
-        match self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await.pop() {
-            Some(Err(error)) => Err(BrokerError::Refused { code: error.code, message: error.message }),
+        match self.context.controller.create_topics(vec![topic], false, CREATE_TIMEOUT).await.pop()
+        {
+            Some(Err(error)) => {
+                Err(BrokerError::Refused { code: error.code, message: error.message })
+            }
             Some(Ok(_)) | None => Ok(()),
         }
     }
@@ -281,15 +302,21 @@ impl Broker {
     /// The address of the first listener.
     pub fn address(&self) -> SocketAddr {
         // `validate` requires at least one listener.
-        self.listeners.first().map_or(SocketAddr::from(([0, 0, 0, 0], 0)), |listener| listener.address)
+        self.listeners
+            .first()
+            .map_or(SocketAddr::from(([0, 0, 0, 0], 0)), |listener| listener.address)
     }
 
     /// The address of the listener with this name.
     pub fn listener_address(&self, name: &str) -> Option<SocketAddr> {
-        self.listeners.iter().find(|listener| listener.name == name).map(|listener| listener.address)
+        self.listeners
+            .iter()
+            .find(|listener| listener.name == name)
+            .map(|listener| listener.address)
     }
 
-    /// Connects to the first listener without a socket, for tests in virtual time. A writer waits while `buffer_bytes` are unread.
+    /// Connects to the first listener without a socket, for tests in virtual time. A writer waits
+    /// while `buffer_bytes` are unread.
     #[cfg(any(test, feature = "simulation"))]
     #[doc(hidden)]
     pub fn connect_in_memory(&self, buffer_bytes: usize) -> tokio::io::DuplexStream {
@@ -316,11 +343,13 @@ impl Broker {
         }
     }
 
-    /// Shuts the broker down: removes its address from the directory, answers requests that were read, flushes the logs, and writes the
-    /// clean shutdown file, so that the next start needs no recovery.
+    /// Shuts the broker down: removes its address from the directory, answers requests that were
+    /// read, flushes the logs, and writes the clean shutdown file, so that the next start needs no
+    /// recovery.
     ///
     /// # Errors
-    /// If data could not be flushed. The broker has stopped anyway, and the next start recovers the logs.
+    /// If data could not be flushed. The broker has stopped anyway, and the next start recovers the
+    /// logs.
     pub async fn shutdown(self) -> Result<(), BrokerError> {
         let Self { sockets, background, membership, context, .. } = self;
         // A paused broker must run again for a controlled shutdown.
@@ -342,7 +371,10 @@ impl Broker {
             if is_member {
                 unregister(&context);
             }
-            context.replica_manager.close_logs().map_err(|error| BrokerError::Log(error.to_string()))
+            context
+                .replica_manager
+                .close_logs()
+                .map_err(|error| BrokerError::Log(error.to_string()))
         })
         .await;
         tracing::info!("the broker is stopped");
@@ -350,7 +382,8 @@ impl Broker {
     }
 }
 
-/// Logs in to another broker before the registration, so that a broker with a wrong password or certificate does not join.
+/// Logs in to another broker before the registration, so that a broker with a wrong password or
+/// certificate does not join.
 async fn check_login(
     config: &BrokerConfig,
     registry: &ClusterRegistry,
@@ -359,10 +392,14 @@ async fn check_login(
     let view = registry.watch().borrow().clone();
     for (id, broker) in view.brokers.iter().filter(|(id, _)| **id != config.node_id) {
         let Some(endpoint) = broker.info.endpoint(config.inter_broker_listener()) else { continue };
-        match timeout(LOGIN_CHECK_TIMEOUT, connector.connect(*id, &endpoint.host, endpoint.port)).await {
+        match timeout(LOGIN_CHECK_TIMEOUT, connector.connect(*id, &endpoint.host, endpoint.port))
+            .await
+        {
             Ok(Ok(_)) => break,
             Ok(Err(error)) if error.kind() == std::io::ErrorKind::PermissionDenied => {
-                return Err(BrokerError::InvalidConfig(format!("cannot log in to broker {id}: {error}")));
+                return Err(BrokerError::InvalidConfig(format!(
+                    "cannot log in to broker {id}: {error}"
+                )));
             }
             Ok(Err(_)) | Err(_) => {}
         }
@@ -378,8 +415,13 @@ fn is_disk_full(error: &BrokerError) -> bool {
 fn unregister(context: &BrokerContext) {
     let id = context.config.node_id;
     if context.faults.host.is_unreachable() {
-        tracing::debug!(id, "cannot unregister: the registry is unreachable, so the session will time out");
-    } else if let Err(error) = context.registry.unregister(id, context.control_requests.broker_epoch()) {
+        tracing::debug!(
+            id,
+            "cannot unregister: the registry is unreachable, so the session will time out"
+        );
+    } else if let Err(error) =
+        context.registry.unregister(id, context.control_requests.broker_epoch())
+    {
         tracing::debug!(%error, "cannot unregister: the session has already timed out");
     }
 }
@@ -394,13 +436,18 @@ pub(crate) async fn check_owner(
     blocking(move || reject_foreign_files(&*fs, &path, more_entries)).await
 }
 
-/// Locks a directory. Waits for [`SHUTDOWN_WAIT`], because another broker may still be stopping, or another process may be checking the
-/// directory.
-pub(crate) async fn lock_with_retries(fs: &SharedFileSystem, path: &Path) -> Result<DataDir, BrokerError> {
+/// Locks a directory. Waits for [`SHUTDOWN_WAIT`], because another broker may still be stopping, or
+/// another process may be checking the directory.
+pub(crate) async fn lock_with_retries(
+    fs: &SharedFileSystem,
+    path: &Path,
+) -> Result<DataDir, BrokerError> {
     let until = Instant::now() + SHUTDOWN_WAIT;
     loop {
         match lock(fs, path).await {
-            Err(BrokerError::DataDirInUse { .. }) if Instant::now() < until => sleep(RETRY_INTERVAL).await,
+            Err(BrokerError::DataDirInUse { .. }) if Instant::now() < until => {
+                sleep(RETRY_INTERVAL).await
+            }
             other => return other,
         }
     }
@@ -436,7 +483,8 @@ async fn bind(
     }
 }
 
-/// Returns the address at which this machine reaches a listener. Clients cannot connect to `0.0.0.0` or `[::]`.
+/// Returns the address at which this machine reaches a listener. Clients cannot connect to
+/// `0.0.0.0` or `[::]`.
 pub(crate) fn local_address(mut bound: SocketAddr) -> SocketAddr {
     match bound.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => bound.set_ip(Ipv4Addr::LOCALHOST.into()),
@@ -450,7 +498,8 @@ fn to_bound_address(bound: &BoundListener) -> BoundAddress {
     let config = &bound.config;
     // By default, the clients of an embedded broker are on this machine.
     let own_host = || local_address(bound.address).ip().to_string();
-    let advertised_host = config.advertised_host.as_deref().and_then(bare_host).map(ToOwned::to_owned);
+    let advertised_host =
+        config.advertised_host.as_deref().and_then(bare_host).map(ToOwned::to_owned);
     let advertised = BrokerEndpoint {
         listener: config.name.clone(),
         host: advertised_host.unwrap_or_else(own_host),

@@ -15,13 +15,15 @@ pub struct ClusterState {
     pub cluster_id: String,
     /// Increases with each election of a controller.
     pub controller_epoch: i32,
-    /// The [registered brokers](Self::registered_brokers), each with the last epoch that a controller has seen. It shows which brokers
-    /// restarted while there was no controller, and whether a broker returns with the logs that it had then.
+    /// The [registered brokers](Self::registered_brokers), each with the last epoch that a
+    /// controller has seen. It shows which brokers restarted while there was no controller, and
+    /// whether a broker returns with the logs that it had then.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub broker_epochs: BTreeMap<i32, i64>,
     /// The topics by name.
     pub topics: BTreeMap<String, Arc<TopicState>>,
-    /// Topics that are being deleted. Clients do not see them, but some live brokers still have to delete their logs.
+    /// Topics that are being deleted. Clients do not see them, but some live brokers still have to
+    /// delete their logs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub deleting: BTreeMap<String, Arc<TopicState>>,
 }
@@ -35,8 +37,9 @@ impl ClusterState {
 
     /// The brokers that belong to the cluster, alive or not, in the order of their ids.
     ///
-    /// As in KRaft, a broker that is down is only *fenced*: it stays registered until UnregisterBroker removes it. The size of the cluster
-    /// is the number of these brokers, or a short outage would decide the replication factor of a new topic forever.
+    /// As in KRaft, a broker that is down is only *fenced*: it stays registered until
+    /// UnregisterBroker removes it. The size of the cluster is the number of these brokers, or a
+    /// short outage would decide the replication factor of a new topic forever.
     pub fn registered_brokers(&self) -> impl Iterator<Item = i32> {
         self.broker_epochs.keys().copied()
     }
@@ -60,8 +63,9 @@ impl ClusterState {
     pub fn partition(&self, topic: &str, number: i32) -> Option<&PartitionRegistration> {
         self.topics.get(topic)?.partition(number)
     }
-    /// Whether the replica is assigned to `broker`. A broker must delete a log that is not assigned to it. Such a log remains if the broker
-    /// was offline when the replica was moved or the topic was deleted.
+    /// Whether the replica is assigned to `broker`. A broker must delete a log that is not assigned
+    /// to it. Such a log remains if the broker was offline when the replica was moved or the topic
+    /// was deleted.
     pub fn assigns(&self, topic: &str, id: Uuid, number: i32, broker: i32) -> bool {
         let topic = self.topics.get(topic).filter(|topic| topic.id == id);
         let partition = topic.and_then(|topic| topic.partition(number));
@@ -92,17 +96,18 @@ impl TopicState {
 /// A partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionRegistration {
-    /// All replicas; the first one is the preferred leader. During a reassignment: the target replicas, followed by those that will be
-    /// removed.
+    /// All replicas; the first one is the preferred leader. During a reassignment: the target
+    /// replicas, followed by those that will be removed.
     pub replicas: Vec<i32>,
     /// The in-sync replicas: a subset of `replicas`. Empty if the last ones may have lost records.
     pub isr: Vec<i32>,
     /// The leader: a member of `isr`, or −1.
     pub leader: i32,
-    /// Increases with each decision of the controller about the partition, even if only the ISR shrinks: brokers ignore a LeaderAndIsr
-    /// without a higher epoch.
+    /// Increases with each decision of the controller about the partition, even if only the ISR
+    /// shrinks: brokers ignore a LeaderAndIsr without a higher epoch.
     pub leader_epoch: i32,
-    /// Increases with each change, including those that the leader requests (Kafka: `partitionEpoch`, `zkVersion`).
+    /// Increases with each change, including those that the leader requests (Kafka:
+    /// `partitionEpoch`, `zkVersion`).
     #[serde(default)]
     pub partition_epoch: i32,
     /// The replicas that a reassignment adds; a subset of `replicas`.
@@ -111,8 +116,9 @@ pub struct PartitionRegistration {
     /// The replicas that a reassignment removes; a subset of `replicas`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing_replicas: Vec<i32>,
-    /// The eligible leader replicas (KIP-966): they have left the ISR, but the high watermark has not advanced since. Only the controller
-    /// uses this list and the next one, so their changes need no new epoch.
+    /// The eligible leader replicas (KIP-966): they have left the ISR, but the high watermark has
+    /// not advanced since. Only the controller uses this list and the next one, so their changes
+    /// need no new epoch.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
     /// The replicas that would be in `isr` or `elr`, but may have lost records.
@@ -121,7 +127,8 @@ pub struct PartitionRegistration {
 }
 
 impl PartitionRegistration {
-    /// Creates a partition. All live replicas are in sync, and the first of them is the leader. The epochs are 0.
+    /// Creates a partition. All live replicas are in sync, and the first of them is the leader. The
+    /// epochs are 0.
     pub(crate) fn new(replicas: Vec<i32>, is_alive: impl Fn(i32) -> bool) -> Self {
         let isr: Vec<i32> = replicas.iter().copied().filter(|id| is_alive(*id)).collect();
         let leader = isr.first().copied().unwrap_or(NO_LEADER);
@@ -172,7 +179,8 @@ pub(crate) fn effective_min_isr(min_insync_replicas: i32, replicas: &[i32]) -> u
     usize::try_from(min_insync_replicas).unwrap_or(0).min(replicas.len())
 }
 
-/// Returns the keys whose values differ, with the value in `new`. Comparing a shared `Arc` costs only its pointer.
+/// Returns the keys whose values differ, with the value in `new`. Comparing a shared `Arc` costs
+/// only its pointer.
 pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
     old: &'a BTreeMap<K, V>,
     new: &'a BTreeMap<K, V>,
@@ -186,7 +194,10 @@ pub(crate) fn changed_entries<'a, K: Ord, V: Eq>(
         while let Some((removed, _)) = old.next_if(|(old_key, _)| *old_key < key) {
             changed.push((removed, None));
         }
-        if old.next_if(|(old_key, _)| *old_key == key).is_none_or(|(_, old_value)| old_value != value) {
+        if old
+            .next_if(|(old_key, _)| *old_key == key)
+            .is_none_or(|(_, old_value)| old_value != value)
+        {
             changed.push((key, Some(value)));
         }
     }
@@ -203,7 +214,9 @@ mod uuid_text {
         serializer.collect_str(id)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Uuid, D::Error> {
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Uuid, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }
 }

@@ -23,7 +23,8 @@ pub enum BrokerError {
     /// The path of the data directory is a file.
     #[error("{} is not a directory: use a directory, or a path where one can be created", .0.display())]
     NotADirectory(PathBuf),
-    /// The data directory has this file of another program, or is a log directory of Apache Kafka. Nothing was changed.
+    /// The data directory has this file of another program, or is a log directory of Apache Kafka.
+    /// Nothing was changed.
     #[error("{} belongs to another program, and the broker would change it: use a new data directory", .0.display())]
     ForeignFile(PathBuf),
     /// The configuration is invalid.
@@ -80,7 +81,8 @@ impl BrokerError {
     }
 }
 
-/// Shortens an error message for a client. It may repeat a name of the request, and a string of the protocol has at most 32,767 bytes.
+/// Shortens an error message for a client. It may repeat a name of the request, and a string of the
+/// protocol has at most 32,767 bytes.
 pub(crate) fn shorten_message(mut message: String) -> String {
     const MAX_BYTES: usize = 4_096;
     if message.len() > MAX_BYTES {

@@ -1,4 +1,5 @@
-//! A Kafka broker that runs inside a process. It stores its logs on disk and works with any Kafka client.
+//! A Kafka broker that runs inside a process. It stores its logs on disk and works with any Kafka
+//! client.
 //!
 //! | to | use |
 //! |---|---|
@@ -25,26 +26,34 @@
 
 // The parts of a broker, from the socket to the disk:
 //
-// 1. `Broker` starts and stops a broker. There is no global state, so a process can run several. `node` contains its startup, data
-//    directory, background tasks and shutdown.
-// 2. `network`: the `SocketServer` has one task for each connection. It reads requests, passes them to `kafka_apis` one by one, and writes
-//    the responses in order. `SocketConfig` has all limits.
-// 3. `kafka_apis`: one file for each API, with the supported versions and the missing parts at its top.
-// 4. `metadata_cache`: the state of the cluster as this broker knows it, an immutable snapshot. All metadata responses come from it,
-//    with the endpoints of the client's listener.
-// 5. `control_plane`: the registry (in place of ZooKeeper), the controller, and the handling of the controller's requests.
-// 6. `coordinator`: groups, transactions and the state of share groups. `node/share_partition` has the locks of their records.
-// 7. `replica_manager`: the partitions of this broker, with their roles, their logs (`milena_storage`) and their waiting requests.
-// 8. `cluster`: `EmbeddedCluster` starts several brokers with one registry, and can kill, stop, restart and pause them. `faults`
-//    contains further faults. It also plays a `scenario` against clients, and makes a `report` of what they lost.
+// 1. `Broker` starts and stops a broker. There is no global state, so a process can run several.
+//    `node` contains its startup, data directory, background tasks and shutdown.
+// 2. `network`: the `SocketServer` has one task for each connection. It reads requests, passes them
+//    to `kafka_apis` one by one, and writes the responses in order. `SocketConfig` has all limits.
+// 3. `kafka_apis`: one file for each API, with the supported versions and the missing parts at its
+//    top.
+// 4. `metadata_cache`: the state of the cluster as this broker knows it, an immutable snapshot. All
+//    metadata responses come from it, with the endpoints of the client's listener.
+// 5. `control_plane`: the registry (in place of ZooKeeper), the controller, and the handling of the
+//    controller's requests.
+// 6. `coordinator`: groups, transactions and the state of share groups. `node/share_partition` has
+//    the locks of their records.
+// 7. `replica_manager`: the partitions of this broker, with their roles, their logs
+//    (`milena_storage`) and their waiting requests.
+// 8. `cluster`: `EmbeddedCluster` starts several brokers with one registry, and can kill, stop,
+//    restart and pause them. `faults` contains further faults. It also plays a `scenario` against
+//    clients, and makes a `report` of what they lost.
 // 9. `tasks`: what a broker needs from the process: tasks, clock, blocking threads, memory limits.
 //
-// Blocking: appends to the page cache and reads from it are short copies, and run on the threads of the runtime. Everything that may wait
-// for the disk or for a log's lock runs on blocking threads: fsync, new segments, recovery, creating and deleting logs, saving the
-// controller's state.
+// Blocking: appends to the page cache and reads from it are short copies, and run on the threads of
+// the runtime. Everything that may wait for the disk or for a log's lock runs on blocking threads:
+// fsync, new segments, recovery, creating and deleting logs, saving the controller's state.
 
 #![forbid(unsafe_code)]
-#![cfg_attr(not(feature = "simulation"), allow(unreachable_pub, reason = "`simulation` exports these items"))]
+#![cfg_attr(
+    not(feature = "simulation"),
+    allow(unreachable_pub, reason = "`simulation` exports these items")
+)]
 
 mod authorizer;
 mod broker;
@@ -72,22 +81,23 @@ mod tests;
 
 pub use broker::Broker;
 pub use cluster::{
-    ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, GroupWait, NewRecord, RecordsWait, StoredRecord,
-    report, scenario,
+    ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, GroupWait, NewRecord, RecordsWait,
+    StoredRecord, report, scenario,
 };
 pub use configs::BrokerConfig;
 pub use error::BrokerError;
 pub use faults::{FaultGuard, Intercept, InterceptAction};
 pub use milena_protocol as protocol;
 
-/// The parts of a [`BrokerConfig`]. Most settings can also be changed by their Kafka names, with [`BrokerConfig::set`].
+/// The parts of a [`BrokerConfig`]. Most settings can also be changed by their Kafka names, with
+/// [`BrokerConfig::set`].
 pub mod config {
     pub use milena_storage::{FsyncPolicy, LogConfig};
 
     pub use crate::configs::{
         AuthorizerConfig, BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig,
-        ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig, ReplicaSelector,
-        ScramUser, SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
+        ConsumerGroupMigrationPolicy, DEFAULT_LISTENER, GroupConfig, ListenerConfig,
+        ReplicaSelector, ScramUser, SecurityConfig, SocketConfig, TransactionConfig, on_log_levels,
     };
 }
 
@@ -98,12 +108,17 @@ pub mod discovery {
     pub use crate::node::{DataDirState, RunningBroker, running};
 }
 
-/// Hooks for `milena check`, and for Milena's schema registry and rdkafka package. They are not part of the stable API.
+/// Hooks for `milena check`, and for Milena's schema registry and rdkafka package. They are not
+/// part of the stable API.
 #[doc(hidden)]
 pub mod internal {
 
-    pub use crate::cluster::scenario::supervision::{ClientTraffic, ExpiredSessions, Program, ReadHistory};
-    pub use crate::cluster::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
+    pub use crate::cluster::scenario::supervision::{
+        ClientTraffic, ExpiredSessions, Program, ReadHistory,
+    };
+    pub use crate::cluster::{
+        ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask,
+    };
     pub use crate::faults::MockedPartition;
     pub use crate::faults::journal::RequestCounts;
 }
@@ -117,7 +132,9 @@ pub mod security {
 /// The current state of the brokers, clients and groups of an [`EmbeddedCluster`].
 pub mod status {
 
-    pub use crate::cluster::{BrokerState, BrokerStatus, GroupMemberStatus, GroupOffset, GroupStatus};
+    pub use crate::cluster::{
+        BrokerState, BrokerStatus, GroupMemberStatus, GroupOffset, GroupStatus,
+    };
     pub use crate::faults::ClientStatus;
 }
 

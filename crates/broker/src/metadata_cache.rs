@@ -1,7 +1,8 @@
 //! [`MetadataCache`]: the state of the cluster as this broker knows it. All metadata responses come from it.
 //!
-//! Readers get the current [`MetadataSnapshot`], which never changes. An update creates a new one and replaces it (Kafka:
-//! `ZkMetadataCache`). So a lookup takes no lock, and each response has one consistent state of the cluster.
+//! Readers get the current [`MetadataSnapshot`], which never changes. An update creates a new one
+//! and replaces it (Kafka: `ZkMetadataCache`). So a lookup takes no lock, and each response has one
+//! consistent state of the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,8 +47,9 @@ impl MetadataCache {
         self.snapshot.load_full()
     }
 
-    /// Applies an update from the controller (Kafka: `maybeUpdateMetadataCache`). It replaces all live brokers, and the partitions in the
-    /// update. It removes partitions whose leader is [`LEADER_DURING_DELETE`], and keeps all others.
+    /// Applies an update from the controller (Kafka: `maybeUpdateMetadataCache`). It replaces all
+    /// live brokers, and the partitions in the update. It removes partitions whose leader is
+    /// [`LEADER_DURING_DELETE`], and keeps all others.
     ///
     /// # Errors
     /// If the update is from an older controller than the last one. Nothing changes then.
@@ -56,8 +58,10 @@ impl MetadataCache {
         let before = self.snapshot();
         let next = before.updated(update)?;
         let is_gone = |id| next.topic_by_id(id).is_none();
-        let is_any_gone =
-            update.topics.iter().any(|topic| before.topic(&topic.name).is_some_and(|old| is_gone(old.id)));
+        let is_any_gone = update
+            .topics
+            .iter()
+            .any(|topic| before.topic(&topic.name).is_some_and(|old| is_gone(old.id)));
         self.snapshot.store(Arc::new(next));
         self.updated.notify_waiters();
         if is_any_gone {
@@ -78,7 +82,8 @@ impl MetadataCache {
         }
     }
 
-    /// Waits until a topic was deleted since the last call, even if there is a new one with its name. For one waiter.
+    /// Waits until a topic was deleted since the last call, even if there is a new one with its
+    /// name. For one waiter.
     pub(crate) async fn wait_for_deleted_topic(&self) {
         self.topics_deleted.notified().await;
     }
@@ -107,7 +112,8 @@ pub(crate) struct MetadataSnapshot {
     pub(super) controller_id: Option<i32>,
     pub(super) controller_epoch: i32,
     pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerInfo>>>,
-    /// The racks by broker id. Dead brokers stay, so that a failure does not look like a move to another rack.
+    /// The racks by broker id. Dead brokers stay, so that a failure does not look like a move to
+    /// another rack.
     pub(crate) racks: Arc<BTreeMap<i32, String>>,
     pub(super) topics: HashMap<Arc<str>, Arc<TopicMetadata>>,
     /// The names of all `topics`, by id.
@@ -221,7 +227,8 @@ impl TopicMetadata {
 
     /// A partition by its number.
     pub(crate) fn partition(&self, number: i32) -> Option<&PartitionMetadata> {
-        let found = self.partitions.binary_search_by_key(&number, |partition| partition.partition).ok()?;
+        let found =
+            self.partitions.binary_search_by_key(&number, |partition| partition.partition).ok()?;
         self.partitions.get(found)
     }
 }
@@ -245,11 +252,16 @@ pub(crate) struct PartitionMetadata {
 }
 
 impl PartitionMetadata {
-    /// The replicas that cannot be read: their disk has failed, their broker is dead, or it does not have the `listener`.
+    /// The replicas that cannot be read: their disk has failed, their broker is dead, or it does
+    /// not have the `listener`.
     pub(crate) fn offline_replicas(&self, snapshot: &MetadataSnapshot, listener: &str) -> Vec<i32> {
         let reachable =
             |id: i32| snapshot.broker(id).is_some_and(|broker| broker.endpoint(listener).is_some());
-        self.replicas.iter().copied().filter(|id| self.offline.contains(id) || !reachable(*id)).collect()
+        self.replicas
+            .iter()
+            .copied()
+            .filter(|id| self.offline.contains(id) || !reachable(*id))
+            .collect()
     }
 }
 
@@ -307,9 +319,11 @@ impl MetadataSnapshot {
         let mut next = self.clone();
         next.controller_id = Some(update.controller_id);
         next.controller_epoch = update.controller_epoch;
-        let brokers = update.live_brokers.iter().map(|broker| (broker.id, Arc::new(broker.clone())));
+        let brokers =
+            update.live_brokers.iter().map(|broker| (broker.id, Arc::new(broker.clone())));
         next.brokers = Arc::new(brokers.collect::<BTreeMap<_, _>>());
-        let racks = update.live_brokers.iter().filter_map(|broker| Some((broker.id, broker.rack.clone()?)));
+        let racks =
+            update.live_brokers.iter().filter_map(|broker| Some((broker.id, broker.rack.clone()?)));
         Arc::make_mut(&mut next.racks).extend(racks);
         for topic in &update.topics {
             next.apply(topic);
@@ -318,10 +332,16 @@ impl MetadataSnapshot {
     }
 
     fn apply(&mut self, update: &TopicUpdate) {
-        // A topic with the same name and another id is a new topic: remove everything of the old one.
+        // A topic with the same name and another id is a new topic: remove everything of the old
+        // one.
         let kept = match self.topics.get(&update.name) {
             Some(current) if current.id == update.id => current.partitions.clone(),
-            Some(_) if update.partitions.iter().all(|partition| partition.leader == LEADER_DURING_DELETE) => {
+            Some(_)
+                if update
+                    .partitions
+                    .iter()
+                    .all(|partition| partition.leader == LEADER_DURING_DELETE) =>
+            {
                 return;
             }
             Some(current) => {

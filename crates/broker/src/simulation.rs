@@ -22,7 +22,9 @@ use tokio::time::{sleep, timeout};
 pub use crate::cluster_state::{ClusterState, TopicState};
 use crate::control_plane::controller::TopicSelector;
 pub use crate::control_plane::controller::{ControllerError, CreateTopic};
-use crate::control_plane::registry::{ClusterRegistry, RegistryConfig, RegistryStore, RegistryView};
+use crate::control_plane::registry::{
+    ClusterRegistry, RegistryConfig, RegistryStore, RegistryView,
+};
 use crate::faults::BrokerFaults;
 use crate::kafka_apis::KafkaApis;
 pub use crate::kafka_apis::error_response;
@@ -32,8 +34,8 @@ use crate::network::{
     SimulatedListener,
 };
 use crate::node::{
-    Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession, create_context,
-    start_controlled_shutdown,
+    Background, BrokerContext, DataDir, HeartbeatOutcome, RegistryOwner, RegistrySession,
+    create_context, start_controlled_shutdown,
 };
 use crate::replica_manager::ReplicaManager;
 use crate::tasks::TaskGate;
@@ -45,8 +47,8 @@ use crate::{BrokerConfig, BrokerError};
 /// How long a controlled shutdown waits for the responses to requests that were already read.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the names of the broker's own settings, followed by the log settings, each with the name of the broker setting that holds its
-/// default.
+/// Returns the names of the broker's own settings, followed by the log settings, each with the name
+/// of the broker setting that holds its default.
 #[must_use]
 pub fn setting_names() -> (Vec<&'static str>, Vec<(&'static str, &'static str)>) {
     let of_logs = LogConfig::rows().into_iter().map(|row| (row.name, row.broker_name));
@@ -67,7 +69,11 @@ impl SimulatedRegistry {
     ///
     /// # Errors
     /// An error of the disk.
-    pub fn open(fs: &SharedFileSystem, dir: &Path, session_timeout: Duration) -> Result<Self, BrokerError> {
+    pub fn open(
+        fs: &SharedFileSystem,
+        dir: &Path,
+        session_timeout: Duration,
+    ) -> Result<Self, BrokerError> {
         let store = RegistryStore::new(Arc::clone(fs), dir, "cluster.json");
         let registry = ClusterRegistry::open(store, RegistryConfig { session_timeout })?;
         Ok(Self {
@@ -78,15 +84,19 @@ impl SimulatedRegistry {
         })
     }
 
-    /// Starts again from the files, or with `is_wiped` as a new cluster. No broker may be running. Ends the channels of [`watch`](Self::watch).
+    /// Starts again from the files, or with `is_wiped` as a new cluster. No broker may be running.
+    /// Ends the channels of [`watch`](Self::watch).
     ///
     /// # Errors
     /// An error of the disk.
     pub fn restart(&self, is_wiped: bool) -> Result<(), BrokerError> {
         if is_wiped {
-            self.fs.remove_dir_all(&self.dir).map_err(|error| BrokerError::Log(error.to_string()))?;
+            self.fs
+                .remove_dir_all(&self.dir)
+                .map_err(|error| BrokerError::Log(error.to_string()))?;
         }
-        self.current.store(Self::open(&self.fs, &self.dir, self.session_timeout)?.current.into_inner());
+        self.current
+            .store(Self::open(&self.fs, &self.dir, self.session_timeout)?.current.into_inner());
         Ok(())
     }
 
@@ -131,11 +141,12 @@ impl std::fmt::Debug for SimulatedBroker {
 }
 
 impl SimulatedBroker {
-    /// Locks the data directory, recovers the data and registers the broker. Opens no listeners; their addresses are used as advertised
-    /// addresses.
+    /// Locks the data directory, recovers the data and registers the broker. Opens no listeners;
+    /// their addresses are used as advertised addresses.
     ///
     /// # Errors
-    /// [`BrokerError::DataDirInUse`] while a task of the killed broker is still running, or an error of the disk.
+    /// [`BrokerError::DataDirInUse`] while a task of the killed broker is still running, or an
+    /// error of the disk.
     pub fn start(config: BrokerConfig, registry: &SimulatedRegistry) -> Result<Self, BrokerError> {
         let _running = CurrentBroker::new(config.node_id);
         config.validate()?;
@@ -163,7 +174,8 @@ impl SimulatedBroker {
             let purpose = (&*listener.name, broker.config.is_for_clients(&listener.name));
             SimulatedListener::new(purpose, &broker.config.socket, &broker.configs, &broker.gate)
         };
-        let entry = RequestEntry { apis, listeners: broker.config.listeners.iter().map(listen).collect() };
+        let entry =
+            RequestEntry { apis, listeners: broker.config.listeners.iter().map(listen).collect() };
         let background = Background::start(&broker);
         Ok(Self { background, session: RegistrySession { broker, info }, entry })
     }
@@ -251,7 +263,8 @@ impl SimulatedBroker {
 
     /// Moves the leaderships to other brokers and leaves the cluster. Drop the broker afterwards.
     pub fn leave(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (broker, listeners) = (Arc::clone(&self.session.broker), Arc::clone(&self.entry.listeners));
+        let (broker, listeners) =
+            (Arc::clone(&self.session.broker), Arc::clone(&self.entry.listeners));
         async move {
             start_controlled_shutdown(&broker).await;
             broker.replica_manager.complete_waiting_requests();
@@ -265,8 +278,9 @@ impl SimulatedBroker {
             let _in_time = timeout(DRAIN_TIMEOUT, drained).await;
             broker.share_coordinator.stop();
             // Ignore the error: the session may have timed out.
-            let _left =
-                broker.registry.unregister(broker.config.node_id, broker.control_requests.broker_epoch());
+            let _left = broker
+                .registry
+                .unregister(broker.config.node_id, broker.control_requests.broker_epoch());
             if let Err(error) = broker.replica_manager.close_logs() {
                 tracing::warn!(%error, "cannot close the logs: the next start recovers them");
             }
@@ -277,7 +291,8 @@ impl SimulatedBroker {
     #[must_use]
     pub fn replicas(&self) -> Vec<ReplicaView> {
         let partitions = self.session.broker.replica_manager.partitions();
-        let mut views: Vec<_> = partitions.iter().map(|partition| partition.replica_view()).collect();
+        let mut views: Vec<_> =
+            partitions.iter().map(|partition| partition.replica_view()).collect();
         views.sort_unstable_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         views
     }
@@ -393,7 +408,8 @@ impl RequestEntry {
         }
     }
 
-    /// Handles a request of an operator, without a connection. Both frames are without their length.
+    /// Handles a request of an operator, without a connection. Both frames are without their
+    /// length.
     pub async fn call(&self, request: Bytes) -> Option<Bytes> {
         let listener = self.listeners.first()?.name().into();
         let session = ConnectionSession::anonymous(SocketAddr::from(([127, 0, 0, 1], 1)), listener);
@@ -423,7 +439,9 @@ impl RequestHandler for TappedApis {
             let Some(tap) = tap else { return Ok(reply) };
             Ok(match reply {
                 Reply::Now(frame) => Reply::Now(frame.inspect(tap)),
-                Reply::Later(later) => Reply::Later(Box::pin(async { Ok(later.await?.inspect(tap)) })),
+                Reply::Later(later) => {
+                    Reply::Later(Box::pin(async { Ok(later.await?.inspect(tap)) }))
+                }
                 Reply::InTurn(later) => {
                     Reply::InTurn(Box::pin(async { later.await.inspect(|(frame, _)| tap(frame)) }))
                 }

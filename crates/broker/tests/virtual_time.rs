@@ -1,7 +1,7 @@
 //! A whole broker in virtual time, with connections in memory.
 //!
-//! These tests need the feature `simulation`, which the command does not have. So they belong to the second tier, and `cargo test` does not
-//! compile the broker once more for them.
+//! These tests need the feature `simulation`, which the command does not have. So they belong to
+//! the second tier, and `cargo test` does not compile the broker once more for them.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -29,7 +29,12 @@ fn without_threads() -> WorldGuard {
     struct OneThread;
 
     impl World for OneThread {
-        fn connect(&self, _: i32, _: &str, _: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        fn connect(
+            &self,
+            _: i32,
+            _: &str,
+            _: u16,
+        ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
             Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
         }
 
@@ -88,7 +93,8 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
         }
         silent.push(one);
     }
-    // No response fits into its connection. So each of these clients now has fetch memory, or waits for it.
+    // No response fits into its connection. So each of these clients now has fetch memory, or waits
+    // for it.
     sleep(Duration::from_millis(100)).await;
     // Small fetches and all produce requests are not affected.
     let started = Instant::now();
@@ -96,7 +102,8 @@ async fn bad_input_34_clients_that_do_not_read_share_fetch_memory() {
     assert!(client.produce("small", 0, batch(&["a", "b"])).await.error_code.is_ok());
     assert_eq!(client.read_all("small", 0, 0).await.len(), 2);
     assert_eq!(started.elapsed(), Duration::ZERO, "small requests do not wait");
-    // Larger fetches close the connections of the clients that do not read. Each fetch gets at least one batch.
+    // Larger fetches close the connections of the clients that do not read. Each fetch gets at
+    // least one batch.
     assert_eq!(client.read_all("t", 0, 0).await.len(), 20);
     assert_eq!(client.fetch("large", 0, 0).await.records.unwrap().len(), large.len());
     for mut one in silent {
@@ -162,7 +169,10 @@ async fn security_40_connection_logs_in_again_or_is_closed() {
     for (name, value) in [
         ("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
         ("sasl.enabled.mechanisms", "PLAIN"),
-        ("listener.name.sasl_plaintext.plain.sasl.jaas.config", "PlainLoginModule required user_ada=right;"),
+        (
+            "listener.name.sasl_plaintext.plain.sasl.jaas.config",
+            "PlainLoginModule required user_ada=right;",
+        ),
         ("connections.max.reauth.ms", "3600000"),
     ] {
         config.set(name, value).unwrap();
@@ -193,5 +203,8 @@ async fn data_dir_error_names_the_running_broker() {
     let error = Broker::start(BrokerConfig::new(dir.path())).await.unwrap_err();
     assert!(matches!(error, BrokerError::DataDirInUse { .. }));
     let text = error.to_string();
-    assert!(text.contains(&broker.bootstrap()) && text.contains(&std::process::id().to_string()), "{text}");
+    assert!(
+        text.contains(&broker.bootstrap()) && text.contains(&std::process::id().to_string()),
+        "{text}"
+    );
 }

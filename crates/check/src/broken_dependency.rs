@@ -1,7 +1,8 @@
 //! Plays `dependency-fails`, in which the user's commands break and repair a dependency.
 //!
-//! The proxy can only break connections, and a connection pool may hide that by waiting until they work again. The program's error handler
-//! then never sees an error. A database that is read-only fails each attempt at once, so the handler soon runs out of retries.
+//! The proxy can only break connections, and a connection pool may hide that by waiting until they
+//! work again. The program's error handler then never sees an error. A database that is read-only
+//! fails each attempt at once, so the handler soon runs out of retries.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use super::rules::verdict::RunFacts;
 use super::run::Run;
 use super::supervisor::Phase;
 
-/// The dependency stays broken for at least this long, so that a program that exits also meets the error after its restart.
+/// The dependency stays broken for at least this long, so that a program that exits also meets the
+/// error after its restart.
 const MIN_BROKEN_TIME: Duration = Duration::from_secs(3);
 /// One in so many lines of the input arrives at once when the dependency has been broken.
 const BURST_DIVISOR: usize = 10;
@@ -22,7 +24,8 @@ const BURST_DIVISOR: usize = 10;
 const OBSERVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Run<'_> {
-    /// Breaks the dependency under load. If later lines can overwrite a loss, it does so again for the last lines of the input.
+    /// Breaks the dependency under load. If later lines can overwrite a loss, it does so again for
+    /// the last lines of the input.
     ///
     /// Returns whether the program had work each time.
     pub(super) async fn break_dependency(&self, facts: &mut RunFacts) -> anyhow::Result<bool> {
@@ -41,7 +44,8 @@ impl Run<'_> {
         let Some(break_script) = &self.setup.args.break_script else { return Ok(false) };
         let _entry = self.supervisor.record_fault("the dependency is broken by --break");
 
-        // A command that fails or is interrupted may have done a part of its work, so the repair is due from now on.
+        // A command that fails or is interrupted may have done a part of its work, so the repair is
+        // due from now on.
         self.repair.make_due();
         self.setup.run_script("--break", break_script, self.environment).await?;
         let is_played = self.give_work_while_broken(end, facts).await?;
@@ -51,7 +55,11 @@ impl Run<'_> {
     }
 
     /// Returns whether there was any work.
-    async fn give_work_while_broken(&self, end: usize, facts: &mut RunFacts) -> anyhow::Result<bool> {
+    async fn give_work_while_broken(
+        &self,
+        end: usize,
+        facts: &mut RunFacts,
+    ) -> anyhow::Result<bool> {
         let is_finished = || self.supervisor.status().phase == Phase::Finished;
         let exits = self.supervisor.status().exits;
         let lines_at_break = self.observe_while_broken().await;
@@ -69,13 +77,18 @@ impl Run<'_> {
 
         sleep(MIN_BROKEN_TIME).await;
         // A program that exits has given its answer.
-        wait_until(LONG_HOLD - MIN_BROKEN_TIME, || self.supervisor.status().exits > exits || is_finished())
-            .await;
+        wait_until(LONG_HOLD - MIN_BROKEN_TIME, || {
+            self.supervisor.status().exits > exits || is_finished()
+        })
+        .await;
 
-        // A command can succeed and still break nothing. For example, `alter database ... set default_transaction_read_only` does not
-        // affect the connections that are open already. Commits alone do not show that, because a program can move its work to a retry
-        // topic. New lines alone do not either, because the command may have broken only one of two tables.
-        let has_committed = burst_end > 0 && self.sample_input(&self.groups().await?).committed >= burst_end;
+        // A command can succeed and still break nothing. For example,
+        // `alter database ... set default_transaction_read_only` does not affect the connections
+        // that are open already. Commits alone do not show that, because a program can move its
+        // work to a retry topic. New lines alone do not either, because the command may have broken
+        // only one of two tables.
+        let has_committed =
+            burst_end > 0 && self.sample_input(&self.groups().await?).committed >= burst_end;
         if has_committed
             && let Some(lines_at_break) = lines_at_break
             && let Some(lines) = self.observe_while_broken().await

@@ -27,7 +27,8 @@ use crate::service::ServiceOptions;
 use crate::setup::Setup;
 use crate::time_estimate::TimeEstimate;
 
-/// The checks of all services that a command line names. Their options are valid, and their input has been read.
+/// The checks of all services that a command line names. Their options are valid, and their input
+/// has been read.
 pub struct Check {
     services: Vec<ServiceCheck>,
     printer: &'static dyn Printer,
@@ -52,10 +53,11 @@ struct ServiceCheck {
 }
 
 impl Check {
-    /// Validates the options of all services, and reads their input. A mistake in the options of the last service must not show only after
-    /// the check of the first one.
+    /// Validates the options of all services, and reads their input. A mistake in the options of
+    /// the last service must not show only after the check of the first one.
     ///
-    /// `is_service_named` says whether the command line names the service. Otherwise the commands that repeat a fault have to add it.
+    /// `is_service_named` says whether the command line names the service. Otherwise the commands
+    /// that repeat a fault have to add it.
     ///
     /// # Errors
     /// [`CheckUsageError`].
@@ -73,10 +75,12 @@ impl Check {
         Ok(Self { services, printer })
     }
 
-    /// Makes all runs, prints their verdicts, and writes the reports. It ends early when a call of `interruption` returns.
+    /// Makes all runs, prints their verdicts, and writes the reports. It ends early when a call of
+    /// `interruption` returns.
     ///
     /// # Errors
-    /// [`CheckUsageError`] if a mistake in the options shows only in a run; or a report cannot be written.
+    /// [`CheckUsageError`] if a mistake in the options shows only in a run; or a report cannot be
+    /// written.
     pub async fn run(self, interruption: impl AsyncFn()) -> anyhow::Result<CheckEnd> {
         let Self { services: mut checks, printer } = self;
         let has_several = checks.len() > 1;
@@ -95,21 +99,28 @@ impl Check {
                 break;
             } else if ends_at_failure {
                 for later in &mut checks[index + 1..] {
-                    later.report.left_out.insert("--fail-fast", std::mem::take(&mut later.report.unfinished));
+                    later
+                        .report
+                        .left_out
+                        .insert("--fail-fast", std::mem::take(&mut later.report.unfinished));
                 }
                 break;
             }
         }
 
-        // A CI system kills the check a few seconds after it has interrupted it, so the reports come before the containers.
+        // A CI system kills the check a few seconds after it has interrupted it, so the reports
+        // come before the containers.
         let written = write_reports(&mut checks);
         for engine in checks.iter().filter_map(|check| check.setup.container_engine.as_ref()) {
             engine.remove_all().await;
         }
         ended.and(written)?;
 
-        let worst =
-            checks.iter().map(|check| check.report.verdict()).max().unwrap_or(CheckVerdict::Undecided);
+        let worst = checks
+            .iter()
+            .map(|check| check.report.verdict())
+            .max()
+            .unwrap_or(CheckVerdict::Undecided);
         if has_several {
             let verdict = |ServiceCheck { report, .. }: &ServiceCheck| {
                 format!("{} {}", report.service.as_deref().unwrap_or_default(), report.verdict())
@@ -143,12 +154,16 @@ impl ServiceCheck {
         let secrets = Secrets::of(&options);
         let ServiceOptions { name: service, args, comparison, settings, .. } = options;
         let setup = async {
-            ensure!(comparison.id_field.is_none() || !args.feeds.is_empty(), "--id-field needs --feed");
+            ensure!(
+                comparison.id_field.is_none() || !args.feeds.is_empty(),
+                "--id-field needs --feed"
+            );
             Setup::new(args, settings, &comparison.dead_letter_topics, reader, printer).await
         };
         let table = service.as_ref().map(|name| format!("[check.{name}]: ")).unwrap_or_default();
-        let setup =
-            setup.await.map_err(|error| usage_error(table + &secrets.hide(&printer.describe(&error))))?;
+        let setup = setup
+            .await
+            .map_err(|error| usage_error(table + &secrets.hide(&printer.describe(&error))))?;
         let line = CommandLine {
             words: std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect(),
             unnamed_service: service.clone().filter(|_| !is_service_named),
@@ -190,11 +205,15 @@ impl ServiceCheck {
         progress: &Arc<Progress>,
         tasks: &mut JoinSet<anyhow::Result<(Fault, RunOutcome, Duration)>>,
     ) -> anyhow::Result<()> {
-        let mut checker = Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
+        let mut checker =
+            Checker::new(Arc::clone(&self.setup), &self.comparison, Arc::clone(progress));
         let started_at = Instant::now();
         let (reference, can_play) = checker.establish_reference().await?;
-        self.report.warnings =
-            checker.warnings.iter().map(|warning| self.secrets.hide(&warning.to_string())).collect();
+        self.report.warnings = checker
+            .warnings
+            .iter()
+            .map(|warning| self.secrets.hide(&warning.to_string()))
+            .collect();
         self.publish(reference, started_at.elapsed(), progress)?;
         if !can_play {
             return Ok(());
@@ -204,7 +223,8 @@ impl ServiceCheck {
         let faults = self.choose_faults(&checker, progress)?;
         self.report.unfinished = faults.iter().map(|fault| fault.name()).collect();
 
-        let (checker, total, mut waiting) = (Arc::new(checker), faults.len(), faults.iter().copied());
+        let (checker, total, mut waiting) =
+            (Arc::new(checker), faults.len(), faults.iter().copied());
         let CheckArgs { jobs, attempts, fail_fast, .. } = self.setup.args;
         let planned_time = |fault: Fault| checker.profile.estimate(fault) * u32::from(attempts);
         let planned_rest = |unfinished: &[&str]| {
@@ -215,16 +235,17 @@ impl ServiceCheck {
         if !progress.has_terminal() && total > 1 {
             let time = HumanDuration(planned_rest(&self.report.unfinished));
             progress.say(&format!(
-                "playing {total} faults, which takes about {time} if they pass, and longer on a busy machine"
+                "playing {total} faults, which takes about {time} if they pass, and longer on a \
+                 busy machine"
             ));
         }
 
         loop {
             for fault in waiting.by_ref().take(usize::from(jobs) - tasks.len()) {
                 let (checker, started_at) = (Arc::clone(&checker), Instant::now());
-                tasks.spawn(
-                    async move { Ok((fault, checker.check_fault(fault).await?, started_at.elapsed())) },
-                );
+                tasks.spawn(async move {
+                    Ok((fault, checker.check_fault(fault).await?, started_at.elapsed()))
+                });
             }
             let done = total - self.report.unfinished.len();
             let rest = HumanDuration(estimate.correct(planned_rest(&self.report.unfinished)));
@@ -241,14 +262,20 @@ impl ServiceCheck {
             let has_failed = run.judgement.verdict == CheckVerdict::Failed;
             self.publish(run, time, progress)?;
             if has_failed && fail_fast && !self.report.unfinished.is_empty() {
-                self.report.left_out.insert("--fail-fast", std::mem::take(&mut self.report.unfinished));
+                self.report
+                    .left_out
+                    .insert("--fail-fast", std::mem::take(&mut self.report.unfinished));
                 return Ok(());
             }
         }
     }
 
     /// Returns the faults to play, and tells the report about the others.
-    fn choose_faults(&mut self, checker: &Checker, progress: &Progress) -> anyhow::Result<Vec<Fault>> {
+    fn choose_faults(
+        &mut self,
+        checker: &Checker,
+        progress: &Progress,
+    ) -> anyhow::Result<Vec<Fault>> {
         let CheckArgs { scenarios, dependencies, observe, .. } = &checker.setup.args;
         let (selection, mut faults) = (checker.setup.selection(), Vec::new());
         for fault in selection.faults() {
@@ -267,7 +294,9 @@ impl ServiceCheck {
                 }
                 // Most programs have no dependency, so only those that evidently have one are told.
                 _ if fault.is_at_dependency() && dependencies.is_empty() && observe.is_none() => {}
-                (Some(reason), _) => self.report.skipped.entry(reason).or_default().push(fault.name()),
+                (Some(reason), _) => {
+                    self.report.skipped.entry(reason).or_default().push(fault.name())
+                }
             }
         }
         Ok(faults)
@@ -275,9 +304,13 @@ impl ServiceCheck {
 
     /// Tells the report what its verdict does not cover, after these faults.
     fn record_omissions(&mut self, checker: &Checker, played: &[Fault]) {
-        self.report.not_compared =
-            checker.omissions().iter().map(|omission| self.secrets.hide(&omission.to_string())).collect();
-        self.report.kinds_not_played = FaultKind::not_among(played).iter().map(ToString::to_string).collect();
+        self.report.not_compared = checker
+            .omissions()
+            .iter()
+            .map(|omission| self.secrets.hide(&omission.to_string()))
+            .collect();
+        self.report.kinds_not_played =
+            FaultKind::not_among(played).iter().map(ToString::to_string).collect();
         for name in checker.dependencies_without_error_responses() {
             self.report
                 .kinds_not_played
@@ -285,7 +318,12 @@ impl ServiceCheck {
         }
     }
 
-    fn publish(&mut self, run: RunOutcome, time: Duration, progress: &Progress) -> anyhow::Result<()> {
+    fn publish(
+        &mut self,
+        run: RunOutcome,
+        time: Duration,
+        progress: &Progress,
+    ) -> anyhow::Result<()> {
         let fault = Some(run.scenario).filter(|name| *name != REFERENCE);
         let repeat = self.line.repeat(fault, self.setup.seed, &self.secrets);
         let run = RunReport::new(run, &repeat, time, &self.secrets);
@@ -303,7 +341,8 @@ fn require_own_reports(checks: &[ServiceCheck]) -> anyhow::Result<()> {
         for path in [json, html, logs].into_iter().flatten() {
             ensure!(
                 paths.insert(path),
-                "{} would be written twice: name one service, or give each its own json, html and logs in milena.toml",
+                "{} would be written twice: name one service, or give each its own json, html and \
+                 logs in milena.toml",
                 path.display()
             );
         }
@@ -325,7 +364,9 @@ fn write_reports(checks: &mut [ServiceCheck]) -> anyhow::Result<()> {
             suites.entry(path).or_default().push(report);
         }
     }
-    suites.iter().try_for_each(|(path, reports)| write_report(path, &JunitReport(reports).to_string()))
+    suites
+        .iter()
+        .try_for_each(|(path, reports)| write_report(path, &JunitReport(reports).to_string()))
 }
 
 fn write_report(path: &Path, text: &str) -> anyhow::Result<()> {

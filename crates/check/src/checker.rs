@@ -51,7 +51,8 @@ pub(super) struct Checker {
     other_topics: BTreeSet<String>,
     /// The result of the control run, which is made when a reference first needs it.
     control: OnceCell<RunResult>,
-    /// Once a run has failed, the exit code is settled. Later runs then neither wait the whole timeout nor need a confirmation.
+    /// Once a run has failed, the exit code is settled. Later runs then neither wait the whole
+    /// timeout nor need a confirmation.
     has_failed: AtomicBool,
 }
 
@@ -98,12 +99,17 @@ impl Checker {
         }
     }
 
-    /// Returns what the runs do not compare. That can grow during a check, because a further run without faults can revise the reference.
+    /// Returns what the runs do not compare. That can grow during a check, because a further run
+    /// without faults can revise the reference.
     pub(super) fn omissions(&self) -> Vec<Omission> {
         let parts = match &self.reference.lock().1 {
             Some(reference) => reference.parts(),
             None if self.setup.args.drive.is_some() => {
-                vec![ReferencePart { source: Source::Accepted, total: 0, ignored_fields: BTreeSet::new() }]
+                vec![ReferencePart {
+                    source: Source::Accepted,
+                    total: 0,
+                    ignored_fields: BTreeSet::new(),
+                }]
             }
             // The verdict already says why nothing could be compared.
             None => return Vec::new(),
@@ -114,8 +120,8 @@ impl Checker {
     /// Returns the dependencies that may be HTTP APIs, but whose requests the proxy cannot answer.
     pub(super) fn dependencies_without_error_responses(&self) -> impl Iterator<Item = &str> {
         let dependencies = self.setup.args.dependencies.iter().zip(&self.profile.steps.protocols);
-        let opaque =
-            dependencies.filter(|(_, protocol)| matches!(protocol, WireProtocol::Http2 | WireProtocol::Tls));
+        let opaque = dependencies
+            .filter(|(_, protocol)| matches!(protocol, WireProtocol::Http2 | WireProtocol::Tls));
         opaque.map(|(dependency, _)| dependency.name.as_str())
     }
 
@@ -147,20 +153,26 @@ impl Checker {
             outcome.judgement.verdict = Undecided;
             ensure!(
                 steady.result.is_empty(),
-                "the program did not change what --observe prints. If that is the result of an earlier run, use --reset with a command that deletes it"
+                "the program did not change what --observe prints. If that is the result of an \
+                 earlier run, use --reset with a command that deletes it"
             );
             ensure!(
                 args.observe.is_none(),
-                "the program has no result: it wrote to no topic, and --observe printed no line. Run that command by hand, or use --topic if the program's output topic must exist"
+                "the program has no result: it wrote to no topic, and --observe printed no line. \
+                 Run that command by hand, or use --topic if the program's output topic must \
+                 exist"
             );
             bail!(
-                "the program has no result: it wrote to no topic, and no line was observed. Use --observe if it writes to a database, or --topic if its output topic must exist"
+                "the program has no result: it wrote to no topic, and no line was observed. Use \
+                 --observe if it writes to a database, or --topic if its output topic must exist"
             );
         }
         if let Some(ids) = steady.difference.sources.first() {
             if ids.missing.total() == ids.expected {
                 outcome.judgement = Judgement::default();
-                bail!("none of the ids that --drive printed is in a key, a value or an observed line");
+                bail!(
+                    "none of the ids that --drive printed is in a key, a value or an observed line"
+                );
             }
             outcome.judgement.facts.insert(0, Fact::AcceptedRequests(ids.expected));
             return Ok(outcome.judgement.verdict == Passed);
@@ -174,51 +186,63 @@ impl Checker {
             return Ok(is_plain_producer);
         }
 
-        // The first result only lets the second run end early. A difference between the two is not the program's failure.
+        // The first result only lets the second run end early. A difference between the two is not
+        // the program's failure.
         if self.add_reference(steady.result.clone(), &mut outcome.judgement).await?.is_none() {
             return Ok(false);
         }
         let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Backlog) };
-        let backlog = FinishedRun { difference: Difference::default(), ..self.run(&plan, outcome).await? };
+        let backlog =
+            FinishedRun { difference: Difference::default(), ..self.run(&plan, outcome).await? };
         outcome.description = "none; all input arrives at once";
         self.judge(&backlog, outcome);
         if outcome.judgement.verdict != Passed {
             return Ok(false);
         }
-        let is_reset =
-            backlog.initial_lines.is_empty() || self.reference.lock().0[0].lines != backlog.initial_lines;
+        let is_reset = backlog.initial_lines.is_empty()
+            || self.reference.lock().0[0].lines != backlog.initial_lines;
         ensure!(
             is_reset,
-            "--observe prints the whole result before the program has started. Use --reset with a command that deletes it"
+            "--observe prints the whole result before the program has started. Use --reset with a \
+             command that deletes it"
         );
         ensure!(
             args.observe.is_none() || !backlog.result.lines.is_empty(),
-            "--observe printed nothing after a run without faults. Run it by hand to see why: a pipeline hides the failure of all its commands but the last"
+            "--observe printed nothing after a run without faults. Run it by hand to see why: a \
+             pipeline hides the failure of all its commands but the last"
         );
         self.warnings = inspect_results(&[&steady.result, &backlog.result], &self.compare);
         self.warnings.extend(inspect_commits(steady.facts.last));
         self.profile.work_time = backlog.profile.work_time;
         self.profile.result_pause = backlog.profile.result_pause;
         self.profile.commits_reach_end &= backlog.profile.commits_reach_end;
-        let Some(reference) = self.add_reference(backlog.result, &mut outcome.judgement).await? else {
+        let Some(reference) = self.add_reference(backlog.result, &mut outcome.judgement).await?
+        else {
             self.reference.lock().1 = None;
             return Ok(is_plain_producer);
         };
-        let totals = Fact::Reference { input_lines: backlog.facts.last.fed, parts: reference.parts() };
-        outcome.judgement.facts.splice(..0, [totals].into_iter().chain(reference.count_reached_inputs()));
+        let totals =
+            Fact::Reference { input_lines: backlog.facts.last.fed, parts: reference.parts() };
+        outcome
+            .judgement
+            .facts
+            .splice(..0, [totals].into_iter().chain(reference.count_reached_inputs()));
         Ok(true)
     }
 
     /// Makes the first run.
     async fn run_steady(&self, outcome: &mut RunOutcome) -> anyhow::Result<FinishedRun> {
         let plan = self.plan(RunKind::Steady);
-        let mut run =
-            self.run(&RunPlan { patience: Patience::WhileObservable, ..plan.clone() }, outcome).await?;
-        // `--observe` has worked after all, once the program was stopped. So the program locks its database, and may not have been done.
+        let mut run = self
+            .run(&RunPlan { patience: Patience::WhileObservable, ..plan.clone() }, outcome)
+            .await?;
+        // `--observe` has worked after all, once the program was stopped. So the program locks its
+        // database, and may not have been done.
         if run.facts.ending == Ending::Unobserved {
             run = self.run(&plan, outcome).await?;
         }
-        // The pace of a program that has committed nothing in time shows only now. A long pause is a timer, which less input does not shorten.
+        // The pace of a program that has committed nothing in time shows only now. A long pause is
+        // a timer, which less input does not shorten.
         let (Profile { work_time, result_pause, .. }, lines) = (&run.profile, run.facts.last.fed);
         if self.setup.args.rate.is_none()
             && *result_pause * 4 < *work_time
@@ -232,21 +256,24 @@ impl Checker {
     /// Learns the steps at the dependencies, if a fault needs them.
     async fn count_steps(&mut self, outcome: &mut RunOutcome) -> anyhow::Result<()> {
         let selection = self.setup.selection();
-        let is_selected = selection
-            .faults()
-            .any(|fault| matches!(fault, Fault::Dependency(_)) && selection.option_against(fault).is_none());
+        let is_selected = selection.faults().any(|fault| {
+            matches!(fault, Fault::Dependency(_)) && selection.option_against(fault).is_none()
+        });
         if self.setup.args.dependencies.is_empty() || !is_selected || !self.setting().can_compare {
             return Ok(());
         }
         self.profile.steps = self.run(&self.plan(RunKind::Steps), outcome).await?.profile.steps;
-        for (dependency, steps) in self.setup.args.dependencies.iter().zip(&self.profile.steps.steps) {
+        for (dependency, steps) in
+            self.setup.args.dependencies.iter().zip(&self.profile.steps.steps)
+        {
             outcome.judgement.facts.push(Fact::StepsFollowInput(dependency.name.clone(), *steps));
         }
         Ok(())
     }
 
-    /// Adds the result of a run without faults, and returns the new reference. The verdict is undecided if that result disagrees with the
-    /// others, or if they agree only in a form that does not notice missing input.
+    /// Adds the result of a run without faults, and returns the new reference. The verdict is
+    /// undecided if that result disagrees with the others, or if they agree only in a form that
+    /// does not notice missing input.
     async fn add_reference(
         &self,
         result: RunResult,
@@ -279,10 +306,12 @@ impl Checker {
     async fn run_control(&self) -> anyhow::Result<RunResult> {
         let plan = RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Control) };
         let run = Box::pin(self.run(&plan, &mut RunOutcome::default())).await?;
-        // Otherwise the comparison could notice what the program has left undone, and still be blind to the withheld input.
+        // Otherwise the comparison could notice what the program has left undone, and still be
+        // blind to the withheld input.
         ensure!(
             judge(&run.facts, &Difference::default(), &self.guarantee).verdict == Passed,
-            "the program did not finish the control run, which has nine tenths of the input and no fault"
+            "the program did not finish the control run, which has nine tenths of the input and \
+             no fault"
         );
         Ok(run.result)
     }
@@ -303,11 +332,11 @@ impl Checker {
         if outcome.judgement.verdict == Passed {
             for (index, dependency) in self.setup.args.dependencies.iter().enumerate() {
                 let rounds = outcome.rounds.iter().filter(|round| round.input != RoundInput::Burst);
-                let steps = rounds.filter(|round| round.dependency.0 == index).map(|round| round.step);
-                outcome
-                    .judgement
-                    .facts
-                    .extend(steps.max().map(|last| Fact::StepsPlayed(dependency.name.clone(), last)));
+                let steps =
+                    rounds.filter(|round| round.dependency.0 == index).map(|round| round.step);
+                outcome.judgement.facts.extend(
+                    steps.max().map(|last| Fact::StepsPlayed(dependency.name.clone(), last)),
+                );
             }
         }
         self.has_failed.fetch_or(outcome.judgement.verdict == Failed, Ordering::Relaxed);
@@ -326,7 +355,8 @@ impl Checker {
         self.judge(&run, outcome);
         if run.facts.not_played.is_some() && outcome.judgement.verdict != Failed {
             // The fault may have aimed at a broker that the program rarely needs.
-            (plan.seed, plan.request_timeout) = (plan.seed.wrapping_add(1), plan.request_timeout * 3);
+            (plan.seed, plan.request_timeout) =
+                (plan.seed.wrapping_add(1), plan.request_timeout * 3);
             run = self.run(&plan, outcome).await?;
             self.judge(&run, outcome);
         }
@@ -336,25 +366,35 @@ impl Checker {
         if outcome.judgement.verdict == Failed && !is_proven_by_brokers {
             self.confirm_failure(&plan, run, outcome).await?;
         }
-        // With `--fail-fast`, the verdict is printed right away, and the search would only delay it.
-        if outcome.judgement.verdict == Failed && !outcome.rounds.is_empty() && !self.setup.args.fail_fast {
-            let reason = outcome.judgement.facts.first().map(ToString::to_string).unwrap_or_default();
+        // With `--fail-fast`, the verdict is printed right away, and the search would only delay
+        // it.
+        if outcome.judgement.verdict == Failed
+            && !outcome.rounds.is_empty()
+            && !self.setup.args.fail_fast
+        {
+            let reason =
+                outcome.judgement.facts.first().map(ToString::to_string).unwrap_or_default();
             self.progress.say(&format!(
                 "{} has FAILED: {}. Further runs now look for the step that causes this",
                 fault.name(),
                 headline(&reason).trim_end_matches('.')
             ));
 
-            // The failure is proven, so a run of the search that cannot be completed must not make it undecided.
+            // The failure is proven, so a run of the search that cannot be completed must not make
+            // it undecided.
             let round = self.find_harmful_round(&plan, &outcome.rounds).await.unwrap_or(None);
             outcome.judgement.facts.push(round.map_or(Fact::NoSingleHarmfulRound, |round| {
-                Fact::HarmfulRound(round, self.setup.args.dependencies[round.dependency.0].name.clone())
+                Fact::HarmfulRound(
+                    round,
+                    self.setup.args.dependencies[round.dependency.0].name.clone(),
+                )
             }));
         }
         Ok(next_round)
     }
 
-    /// Plays parts of the `rounds` that have failed the run of `failed`, until one of them fails alone.
+    /// Plays parts of the `rounds` that have failed the run of `failed`, until one of them fails
+    /// alone.
     async fn find_harmful_round(
         &self,
         failed: &RunPlan,
@@ -378,7 +418,8 @@ impl Checker {
         Ok(bisection.culprit().map(|number| rounds[number - failed.first_round]))
     }
 
-    /// Makes a further run if the failure could have another cause than the fault, and corrects the outcome.
+    /// Makes a further run if the failure could have another cause than the fault, and corrects the
+    /// outcome.
     async fn confirm_failure(
         &self,
         plan: &RunPlan,
@@ -388,24 +429,30 @@ impl Checker {
         let without_hang = RunFacts { before_restart: None, ..run.facts.clone() };
         let is_cured_hang = run.facts.before_restart.is_some()
             && judge(&without_hang, &run.difference, &self.guarantee).verdict != Failed;
-        // After the first failure, the exit code is decided, and a program that cannot start would double the time of each further fault.
+        // After the first failure, the exit code is decided, and a program that cannot start would
+        // double the time of each further fault.
         let is_lasting_hang = !run.facts.last.is_fetched && plan.patience == Patience::Full;
         if is_cured_hang || is_lasting_hang {
             return self.confirm_hang(plan, outcome).await;
         }
         let old_reference = self.reference.lock().1.clone();
-        let differs =
-            old_reference.is_some() && run.difference.sources.iter().any(|source| !source.is_empty());
+        let differs = old_reference.is_some()
+            && run.difference.sources.iter().any(|source| !source.is_empty());
         if !differs || plan.patience != Patience::Full {
             return Ok(());
         }
 
-        // Two runs can agree by chance: both may fall into the same minute, or be too short for a cache to emit intermediate values. So
-        // the fault is blamed only if a later run with the same pace, but without the fault, still has the reference's result.
-        let plan =
-            RunPlan { patience: Patience::UntilDone, ..self.plan(RunKind::Confirmation(run.fault_time)) };
+        // Two runs can agree by chance: both may fall into the same minute, or be too short for a
+        // cache to emit intermediate values. So the fault is blamed only if a later run with the
+        // same pace, but without the fault, still has the reference's result.
+        let plan = RunPlan {
+            patience: Patience::UntilDone,
+            ..self.plan(RunKind::Confirmation(run.fault_time))
+        };
         let confirmation = self.run(&plan, &mut RunOutcome::default()).await?;
-        if let Some(reference) = self.add_reference(confirmation.result, &mut outcome.judgement).await? {
+        if let Some(reference) =
+            self.add_reference(confirmation.result, &mut outcome.judgement).await?
+        {
             run.difference = reference.compare(&run.result);
             self.judge(&run, outcome);
             if old_reference.is_some_and(|old| old.parts() != reference.parts()) {
@@ -415,14 +462,16 @@ impl Checker {
         Ok(())
     }
 
-    /// A program that makes no progress leaves no wrong result to look at, and may only have been starved of CPU time. On an overloaded
-    /// machine, a JVM can need minutes to start. So the only proof of a hang is that the same fault causes it again.
+    /// A program that makes no progress leaves no wrong result to look at, and may only have been
+    /// starved of CPU time. On an overloaded machine, a JVM can need minutes to start. So the only
+    /// proof of a hang is that the same fault causes it again.
     async fn confirm_hang(&self, plan: &RunPlan, outcome: &mut RunOutcome) -> anyhow::Result<()> {
         let mut second = RunOutcome::default();
         let run = self.run(plan, &mut second).await?;
         self.judge(&run, &mut second);
         if second.judgement.verdict == Failed {
-            // The second run may have failed in another way, and a wrong result says more than a hang.
+            // The second run may have failed in another way, and a wrong result says more than a
+            // hang.
             self.judge(&run, outcome);
             outcome.output_tail = second.output_tail;
             outcome.judgement.facts.push(Fact::HungInFirstRun);
@@ -457,7 +506,8 @@ impl Checker {
         // The control run must not wait for the results of the lines that it lacks.
         let reference = self.reference.lock().1.clone().filter(|_| plan.kind != RunKind::Control);
         let criteria = Criteria { guarantee: &self.guarantee, reference };
-        let finished = Box::pin(execute(&self.setup, plan, criteria, &output, &self.progress)).await;
+        let finished =
+            Box::pin(execute(&self.setup, plan, criteria, &output, &self.progress)).await;
         outcome.output_tail = output.tail();
         finished
     }
@@ -472,19 +522,27 @@ impl Checker {
 
     fn judge(&self, run: &FinishedRun, outcome: &mut RunOutcome) {
         let mut judgement = judge(&run.facts, &run.difference, &self.guarantee);
-        // A member that does not leave its group at SIGTERM is reported with the reference, and not again with each fault.
+        // A member that does not leave its group at SIGTERM is reported with the reference, and not
+        // again with each fault.
         let mut findings = run.report.findings.clone();
         findings.retain(|finding| {
-            run.facts.fault.is_none() || finding.kind != FindingKind::LeftOpen || !finding.evidence.is_empty()
+            run.facts.fault.is_none()
+                || finding.kind != FindingKind::LeftOpen
+                || !finding.evidence.is_empty()
         });
         judge_findings(&findings, &self.guarantee, &mut judgement);
         for gap in &run.report.gaps {
             judgement.add(Undecided, Fact::MissingEvidence(gap.clone()));
         }
         let delay = run.profile.startup_time.saturating_sub(self.profile.startup_time);
-        if run.facts.fault == Some(Fault::Cluster(Scenario::DeadBootstrapHost)) && delay >= MIN_START_DELAY {
-            let verdict =
-                if self.guarantee.max_stall.is_some_and(|limit| delay > limit) { Failed } else { Passed };
+        if run.facts.fault == Some(Fault::Cluster(Scenario::DeadBootstrapHost))
+            && delay >= MIN_START_DELAY
+        {
+            let verdict = if self.guarantee.max_stall.is_some_and(|limit| delay > limit) {
+                Failed
+            } else {
+                Passed
+            };
             judgement.add(verdict, Fact::SlowStart(delay));
         }
         judgement.facts.extend(run.notes.iter().cloned());
@@ -497,7 +555,8 @@ impl Checker {
             (judgement, run.stops.clone(), run.report.clone());
     }
 
-    /// A run that could not be completed proves nothing about the program. Only a mistake in the command line ends the check.
+    /// A run that could not be completed proves nothing about the program. Only a mistake in the
+    /// command line ends the check.
     fn undecided_on_error<T>(
         &self,
         result: anyhow::Result<T>,

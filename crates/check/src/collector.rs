@@ -61,7 +61,9 @@ impl Collector {
         streams: &StreamsApplications,
     ) -> anyhow::Result<()> {
         for topic in cluster.traffic().written_topics {
-            if args.feeds.iter().any(|(name, _)| *name == topic) || streams.is_internal_topic(&topic) {
+            if args.feeds.iter().any(|(name, _)| *name == topic)
+                || streams.is_internal_topic(&topic)
+            {
                 continue;
             }
             let stored = cluster.committed_records(&topic).await?;
@@ -80,7 +82,9 @@ impl Collector {
                 known.insert(place, (record, output));
             }
             if !self.ignored_topics.contains(&topic) {
-                self.result.topics.insert(topic, known.values().map(|(_, output)| output.clone()).collect());
+                self.result
+                    .topics
+                    .insert(topic, known.values().map(|(_, output)| output.clone()).collect());
                 self.version += 1;
             }
         }
@@ -93,7 +97,8 @@ async fn decode(decoder: Option<&JsonDecoder>, topic: &str, stored: &StoredRecor
     let (mut key, mut value) = (stored.key.clone(), stored.value.clone());
     if let Some(decoder) = decoder {
         let mut record = ConsumerRecord::new(topic, stored.partition, stored.offset);
-        (record.key, record.value, record.headers) = (key.clone(), value.clone(), stored.headers.clone());
+        (record.key, record.value, record.headers) =
+            (key.clone(), value.clone(), stored.headers.clone());
         for (part, bytes) in [(Part::Key, &mut key), (Part::Value, &mut value)] {
             let mut json = Vec::new();
             if bytes.is_some() && decoder.decode(&record, part, &mut json).await.is_ok() {

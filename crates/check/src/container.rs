@@ -1,7 +1,8 @@
 //! [`ContainerEngine`]: stops and removes the containers of `--container`, and finds an address that they can reach.
 //!
-//! `docker run` is only a client, and its container survives it. So the user's command gives each container a name that the check has
-//! chosen, and the check sends its signals through the engine. All names begin with the same random prefix, and the check touches no others.
+//! `docker run` is only a client, and its container survives it. So the user's command gives each
+//! container a name that the check has chosen, and the check sends its signals through the engine.
+//! All names begin with the same random prefix, and the check touches no others.
 
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -53,7 +54,8 @@ impl ListenAddress {
 pub(super) struct ContainerEngine {
     /// Its command with the options that precede a subcommand, such as `sudo docker --context ci`.
     words: Vec<String>,
-    /// The variables of `--set-env` apply to the engine too, because `DOCKER_HOST` may be among them.
+    /// The variables of `--set-env` apply to the engine too, because `DOCKER_HOST` may be among
+    /// them.
     environment: Environment,
     prefix: String,
     starts: AtomicU32,
@@ -66,19 +68,28 @@ impl ContainerEngine {
     ///
     /// # Errors
     /// The command and that option do not fit each other.
-    pub(super) fn new(args: &CheckArgs, printer: &'static dyn Printer) -> anyhow::Result<Option<Self>> {
-        let (tokens, has_name) =
-            (tokens(&args.command), args.command.iter().any(|word| word.contains(NAME_PLACEHOLDER)));
+    pub(super) fn new(
+        args: &CheckArgs,
+        printer: &'static dyn Printer,
+    ) -> anyhow::Result<Option<Self>> {
+        let (tokens, has_name) = (
+            tokens(&args.command),
+            args.command.iter().any(|word| word.contains(NAME_PLACEHOLDER)),
+        );
         let words = match (args.container.as_deref(), find_engine(&tokens)) {
             (None, None) if !has_name => return Ok(None),
             (None, _) => bail!(
-                "the command starts a container, which would survive the check's signals: add --container, and start it with `run --name {NAME_PLACEHOLDER}`"
+                "the command starts a container, which would survive the check's signals: add \
+                 --container, and start it with `run --name {NAME_PLACEHOLDER}`"
             ),
             (Some(_), _) if !has_name => bail!(
-                "with --container, the check must choose the container's name: start it with `docker run --name {NAME_PLACEHOLDER}` or `docker compose run --name {NAME_PLACEHOLDER}`"
+                "with --container, the check must choose the container's name: start it with \
+                 `docker run --name {NAME_PLACEHOLDER}` or `docker compose run --name \
+                 {NAME_PLACEHOLDER}`"
             ),
             (Some(ANY_ENGINE), found) => found.context(
-                "the command does not show its container engine: write --container=docker or --container=podman",
+                "the command does not show its container engine: write --container=docker or \
+                 --container=podman",
             )?,
             (Some(engine), _) => engine.split_whitespace().map(str::to_owned).collect(),
         };
@@ -97,7 +108,8 @@ impl ContainerEngine {
         format!("{}{}", self.prefix, self.starts.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    /// Sends the container's stop signal, and kills it after `grace`. Returns false if that was needed.
+    /// Sends the container's stop signal, and kills it after `grace`. Returns false if that was
+    /// needed.
     pub(super) async fn stop(&self, name: &str, grace: Duration) -> bool {
         let (started_at, seconds) = (Instant::now(), grace.as_secs().max(1));
         // An error means that the container has ended already, or does not exist yet.
@@ -105,7 +117,8 @@ impl ContainerEngine {
         started_at.elapsed().as_secs() < seconds
     }
 
-    /// Kills and removes a container, if it exists. The supervisor notices one that survives this by its requests.
+    /// Kills and removes a container, if it exists. The supervisor notices one that survives this
+    /// by its requests.
     pub(super) async fn remove(&self, name: &str) {
         // Podman's `rm -f` would first send SIGTERM, which is no crash.
         drop(self.run(&["kill", name]).await);
@@ -138,8 +151,9 @@ impl ContainerEngine {
 
     /// Returns an address of this machine that the container can reach.
     ///
-    /// On Linux, a container in a bridge network reaches its host at the gateway of that network. It usually reaches the gateways of the other
-    /// bridges too, because they are addresses of the same host. So a wrong guess at its network does no harm, unless that network is internal.
+    /// On Linux, a container in a bridge network reaches its host at the gateway of that network.
+    /// It usually reaches the gateways of the other bridges too, because they are addresses of the
+    /// same host. So a wrong guess at its network does no harm, unless that network is internal.
     ///
     /// # Errors
     /// The engine does not answer, or `--container-host` is no address of this machine.
@@ -158,21 +172,26 @@ impl ContainerEngine {
             return Ok(ListenAddress::loopback());
         }
         let mut gateways = Vec::new();
-        // Each network is asked for alone, because another program may remove one of them meanwhile.
+        // Each network is asked for alone, because another program may remove one of them
+        // meanwhile.
         for id in &ids {
             let lines = self.run(&["network", "inspect", id]).await.unwrap_or_default();
-            gateways.extend(parse_gateways(&lines.concat()).into_iter().filter(|(_, ip)| is_own(*ip)));
+            gateways
+                .extend(parse_gateways(&lines.concat()).into_iter().filter(|(_, ip)| is_own(*ip)));
         }
         let dir = std::path::absolute(args.working_dir.as_deref().unwrap_or(Path::new(".")))?;
         if let Some(ip) = choose_gateway(&gateways, &tokens, &dir) {
             return Ok(ListenAddress::from_ip(ip));
         }
-        let system = self.run(&["info", "--format", "{{.OperatingSystem}}"]).await.unwrap_or_default();
+        let system =
+            self.run(&["info", "--format", "{{.OperatingSystem}}"]).await.unwrap_or_default();
         if !cfg!(target_os = "linux") || system.concat().contains("Docker Desktop") {
             return Ok(ListenAddress::forwarded("host.docker.internal"));
         }
         self.printer.say(
-            "no network of the container engine has its gateway on this machine, so the check listens on 127.0.0.1. The container needs the host's network, or else start another container in its network first, or use --container-host",
+            "no network of the container engine has its gateway on this machine, so the check \
+             listens on 127.0.0.1. The container needs the host's network, or else start another \
+             container in its network first, or use --container-host",
         );
         Ok(ListenAddress::loopback())
     }
@@ -202,7 +221,9 @@ fn find_engine(tokens: &[&str]) -> Option<Vec<String>> {
             tokens[..index].last().filter(|word| **word == "sudo").into_iter().copied().collect();
         if engine == name {
             words.push(token);
-            words.extend(rest.iter().take_while(|word| !["run", "compose", "container"].contains(word)));
+            words.extend(
+                rest.iter().take_while(|word| !["run", "compose", "container"].contains(word)),
+            );
         } else {
             words.push(engine);
         }
@@ -221,13 +242,17 @@ fn network_option<'a>(tokens: &[&'a str]) -> Option<&'a str> {
     })
 }
 
-/// Returns the names and the IPv4 gateways in the output of `network inspect`, which Docker and Podman spell differently.
+/// Returns the names and the IPv4 gateways in the output of `network inspect`, which Docker and
+/// Podman spell differently.
 fn parse_gateways(json: &str) -> Vec<(String, IpAddr)> {
     let mut gateways = Vec::new();
     for network in serde_json::from_str::<Vec<Value>>(json).unwrap_or_default() {
         let name = network["Name"].as_str().or(network["name"].as_str()).unwrap_or_default();
-        for subnet in
-            network["IPAM"]["Config"].as_array().or(network["subnets"].as_array()).into_iter().flatten()
+        for subnet in network["IPAM"]["Config"]
+            .as_array()
+            .or(network["subnets"].as_array())
+            .into_iter()
+            .flatten()
         {
             let gateway = subnet["Gateway"].as_str().or(subnet["gateway"].as_str());
             if let Some(Ok(ip)) = gateway.map(str::parse::<Ipv4Addr>) {
@@ -238,9 +263,11 @@ fn parse_gateways(json: &str) -> Vec<(String, IpAddr)> {
     gateways
 }
 
-/// Prefers the network that the command names, then one of its compose project, and then the default network.
+/// Prefers the network that the command names, then one of its compose project, and then the
+/// default network.
 fn choose_gateway(gateways: &[(String, IpAddr)], tokens: &[&str], dir: &Path) -> Option<IpAddr> {
-    // Compose calls a network PROJECT_NAME, and the project is that of `-p`, or the directory of its file.
+    // Compose calls a network PROJECT_NAME, and the project is that of `-p`, or the directory of
+    // its file.
     let dirs = tokens.iter().filter_map(|token| Path::new(token).parent()).chain([dir]);
     let projects: Vec<String> = (dirs.filter_map(|dir| dir.file_name()?.to_str()))
         .chain(tokens.iter().copied())
@@ -253,7 +280,8 @@ fn choose_gateway(gateways: &[(String, IpAddr)], tokens: &[&str], dir: &Path) ->
     gateways.iter().max_by_key(|(name, _)| rank(name)).map(|(_, ip)| *ip)
 }
 
-/// A gateway is no address of this machine if the engine runs in a virtual machine or without root, or if its bridge is down.
+/// A gateway is no address of this machine if the engine runs in a virtual machine or without root,
+/// or if its bridge is down.
 fn is_own(ip: IpAddr) -> bool {
     TcpListener::bind((ip, 0)).is_ok()
 }
@@ -272,14 +300,21 @@ mod tests {
             ("docker run --name x image", Some("docker")),
             ("docker container run image", Some("docker")),
             ("sh -c exec /usr/bin/podman run image", Some("/usr/bin/podman")),
-            ("sudo docker --context ci compose -f a.yaml run billing", Some("sudo docker --context ci")),
+            (
+                "sudo docker --context ci compose -f a.yaml run billing",
+                Some("sudo docker --context ci"),
+            ),
             ("bin/docker-compose -p shop run billing", Some("docker")),
             ("podman-compose up", Some("podman")),
             ("cargo run --bin docker", None),
             ("./start.sh {container}", None),
         ];
         for (line, expected) in cases {
-            assert_eq!(find_engine(&split(line)).map(|words| words.join(" ")).as_deref(), expected, "{line}");
+            assert_eq!(
+                find_engine(&split(line)).map(|words| words.join(" ")).as_deref(),
+                expected,
+                "{line}"
+            );
         }
     }
 
@@ -289,7 +324,8 @@ mod tests {
                          {"Name": "host", "IPAM": {"Config": null}}]"#;
         let podman = r#"[{"name": "shop_default", "subnets": [{"gateway": "10.89.0.1"}]},
                          {"name": "backend", "subnets": [{"gateway": "10.89.1.1"}]}]"#;
-        let gateways = [parse_gateways(docker), parse_gateways(podman), parse_gateways("Error")].concat();
+        let gateways =
+            [parse_gateways(docker), parse_gateways(podman), parse_gateways("Error")].concat();
         let cases = [
             ("docker run image", "/src/other", "172.17.0.1"),
             ("docker run --network-alias a --network backend image", "/src/shop", "10.89.1.1"),

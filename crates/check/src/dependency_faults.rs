@@ -1,8 +1,10 @@
 //! Plays the faults of `--dependency`, and counts the steps for them in a run without faults.
 //!
-//! Unlike the other faults, these do not keep the program busy. Each round waits until it is idle, feeds it one line, and disturbs one
-//! of the [steps](super::rules::steps) that follow. So "step 2" is the same statement in every round and in every run, if the program works
-//! sequentially. As with the crashes, a round that does not reach its step ends the run, and the fault continues with it in a new one.
+//! Unlike the other faults, these do not keep the program busy. Each round waits until it is idle,
+//! feeds it one line, and disturbs one of the [steps](super::rules::steps) that follow. So "step 2"
+//! is the same statement in every round and in every run, if the program works sequentially. As
+//! with the crashes, a round that does not reach its step ends the run, and the fault continues
+//! with it in a new one.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -27,9 +29,11 @@ const MIN_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// Outlasts a few quick retries.
 const BRIEF_OUTAGE: Duration = Duration::from_secs(2);
-/// How long an outage goes on after SIGTERM, unless the program has ended. It may notice the signal only after a backoff.
+/// How long an outage goes on after SIGTERM, unless the program has ended. It may notice the signal
+/// only after a backoff.
 const SHUTDOWN_OUTAGE: Duration = Duration::from_secs(5);
-/// The lines that arrive while a step is held, or during an outage. One of them is likely to follow the disturbed line in its partition.
+/// The lines that arrive while a step is held, or during an outage. One of them is likely to follow
+/// the disturbed line in its partition.
 const LINES_DURING_FAULT: usize = 10;
 /// The seed chooses how many lines precede the first round, up to this share of the input.
 const MAX_LEAD_PERCENT: u64 = 2;
@@ -38,7 +42,8 @@ impl Run<'_> {
     /// Starts the program, and learns how many steps follow its input.
     ///
     /// # Errors
-    /// No step has followed at one of the dependencies, so its faults would pass without having been played.
+    /// No step has followed at one of the dependencies, so its faults would pass without having
+    /// been played.
     pub(super) async fn count_steps(&self) -> anyhow::Result<StepProfile> {
         self.warm_up().await?;
         let total = self.input.feed().map(Feed::total);
@@ -50,9 +55,11 @@ impl Run<'_> {
         for lines in portions() {
             let before: Vec<u64> = self.proxies.iter().map(|proxy| proxy.traffic().steps).collect();
             let has_input = self.release_lines(lines, total.unwrap_or(0));
-            let step_timeout = if has_input { self.step_timeout() } else { self.plan.request_timeout };
-            commits_each_portion &=
-                self.wait_until_idle(before.iter().sum(), step_timeout, commits_each_portion).await?;
+            let step_timeout =
+                if has_input { self.step_timeout() } else { self.plan.request_timeout };
+            commits_each_portion &= self
+                .wait_until_idle(before.iter().sum(), step_timeout, commits_each_portion)
+                .await?;
             for ((counts, proxy), before) in counts.iter_mut().zip(self.proxies).zip(before) {
                 counts.record(proxy.traffic().steps - before);
             }
@@ -64,10 +71,13 @@ impl Run<'_> {
             let name = &proxy.dependency().name;
             ensure!(
                 counts.steps() > 0,
-                "the program sent nothing to the dependency {name} after it had received input, so no fault can be played there. It must connect to {{{name}}}, and not to the real address"
+                "the program sent nothing to the dependency {name} after it had received input, \
+                 so no fault can be played there. It must connect to {{{name}}}, and not to the \
+                 real address"
             );
         }
-        let protocols = self.proxies.iter().map(|proxy| proxy.traffic().protocols.protocol()).collect();
+        let protocols =
+            self.proxies.iter().map(|proxy| proxy.traffic().protocols.protocol()).collect();
         Ok(StepProfile {
             steps: counts.iter().map(StepCounts::steps).collect(),
             protocols,
@@ -75,7 +85,8 @@ impl Run<'_> {
         })
     }
 
-    /// Plays the rounds of the plan. Returns the one that has not reached its step, if there is one.
+    /// Plays the rounds of the plan. Returns the one that has not reached its step, if there is
+    /// one.
     pub(super) async fn disturb_steps(
         &self,
         fault: DependencyFault,
@@ -84,7 +95,8 @@ impl Run<'_> {
         let profile = &self.plan.profile;
         let rounds = profile.steps.rounds(fault, self.tail_lines() > 0);
         let total = self.input.feed().map_or(0, Feed::total);
-        let mut lead = 1 + usize::try_from(self.plan.seed % (1 + total as u64 * MAX_LEAD_PERCENT / 100))?;
+        let mut lead =
+            1 + usize::try_from(self.plan.seed % (1 + total as u64 * MAX_LEAD_PERCENT / 100))?;
         for (number, round) in
             rounds.into_iter().enumerate().take(self.plan.end_round).skip(self.plan.first_round)
         {
@@ -93,8 +105,9 @@ impl Run<'_> {
             } else {
                 profile.productive_lines.min(total - self.tail_lines())
             };
-            // One undisturbed portion lets the program reconnect. If it did that only for the next line, that line's first steps would be
-            // those of the login, and no round would ever meet the real work.
+            // One undisturbed portion lets the program reconnect. If it did that only for the next
+            // line, that line's first steps would be those of the login, and no round would ever
+            // meet the real work.
             if self.input.feed().is_some() {
                 let steps = self.forwarded_steps();
                 if round.input == RoundInput::Tail && !self.is_at_tail() {
@@ -111,20 +124,28 @@ impl Run<'_> {
             }
             let Some(step) = self.reach_step(round, end).await? else { return Ok(Some(number)) };
             let fed = self.input.feed().map(Feed::released_lines);
-            let description = describe_round(round, &self.proxies[round.dependency.0].dependency().name);
-            let Some(steps) = self.disturb(step, round, &description).await? else { return Ok(Some(number)) };
+            let description =
+                describe_round(round, &self.proxies[round.dependency.0].dependency().name);
+            let Some(steps) = self.disturb(step, round, &description).await? else {
+                return Ok(Some(number));
+            };
             run.stops.push(match fed {
                 Some(lines) => format!("After {lines} lines of input, {description}."),
                 None => format!("Under load, {description}."),
             });
             run.rounds.push(round);
-            self.wait_until_idle(steps, self.plan.request_timeout, profile.steps.commits_each_portion)
-                .await?;
+            self.wait_until_idle(
+                steps,
+                self.plan.request_timeout,
+                profile.steps.commits_each_portion,
+            )
+            .await?;
         }
         Ok(None)
     }
 
-    /// Feeds portions from the lines before `end`, and holds the round's step. `None` if the program has not taken it.
+    /// Feeds portions from the lines before `end`, and holds the round's step. `None` if the
+    /// program has not taken it.
     async fn reach_step(&self, round: StepRound, end: usize) -> anyhow::Result<Option<HeldStep>> {
         let mut steps = self.proxies[round.dependency.0].intercept();
         let fetches = || self.cluster.traffic().requests.fetches;
@@ -138,14 +159,16 @@ impl Run<'_> {
                 _ => lines,
             };
             let has_input = self.release_lines(lines, end);
-            // Each single line gets the chance to reach the step by itself. After those, the steps add up, so that any step can be reached.
+            // Each single line gets the chance to reach the step by itself. After those, the steps
+            // add up, so that any step can be reached.
             if has_input && lines == 1 {
                 (counted, fetches_before) = (0, fetches_now);
             }
             let counting = async {
                 loop {
                     let step = steps.next().await;
-                    // What the program sends before it has the input, such as the ping of a pool, is not counted.
+                    // What the program sends before it has the input, such as the ping of a pool,
+                    // is not counted.
                     counted += u64::from(self.input.feed().is_none() || fetches() > fetches_before);
                     if counted == round.step {
                         return step;
@@ -163,8 +186,8 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Returns the number of steps that were forwarded until the end of the disturbance; `None` if the step got no response to withhold, or if
-    /// no request was there for an error response.
+    /// Returns the number of steps that were forwarded until the end of the disturbance; `None` if
+    /// the step got no response to withhold, or if no request was there for an error response.
     async fn disturb(
         &self,
         step: HeldStep,
@@ -182,7 +205,8 @@ impl Run<'_> {
         }
         match round.action {
             KillBefore | KillAfter => {
-                // A program with several workers goes on while one of them waits, and may commit past that worker's record.
+                // A program with several workers goes on while one of them waits, and may commit
+                // past that worker's record.
                 if round.action == KillBefore && self.release_during_fault(round) {
                     self.wait_for_commit(self.plan.profile.commit_interval.mul_f64(1.5)).await;
                 }
@@ -238,13 +262,15 @@ impl Run<'_> {
                 let (_entry, exits) =
                     (self.supervisor.record_fault(description), self.supervisor.status().exits);
                 let outage = async {
-                    // Only now may the program notice, or its first retry could still find the dependency.
+                    // Only now may the program notice, or its first retry could still find the
+                    // dependency.
                     step.reset();
                     self.release_during_fault(round);
                     sleep(BRIEF_OUTAGE).await;
                     if round.action == LongOutage {
                         // A program that exits has given its answer.
-                        let has_exited = || self.supervisor.status().exits > exits || self.has_finished();
+                        let has_exited =
+                            || self.supervisor.status().exits > exits || self.has_finished();
                         wait_until(LONG_HOLD - BRIEF_OUTAGE, has_exited).await;
                     }
                 };
@@ -276,8 +302,9 @@ impl Run<'_> {
         self.input.feed().is_some_and(|feed| feed.release_lines(lines, end))
     }
 
-    /// Waits until the program has done its work on the released input, as far as the check can see that. It gets `step_timeout` to take a
-    /// step beyond `steps_before`. Returns false if it has not fetched that input, or has not committed it although it should.
+    /// Waits until the program has done its work on the released input, as far as the check can see
+    /// that. It gets `step_timeout` to take a step beyond `steps_before`. Returns false if it has
+    /// not fetched that input, or has not committed it although it should.
     async fn wait_until_idle(
         &self,
         steps_before: u64,
@@ -286,14 +313,18 @@ impl Run<'_> {
     ) -> anyhow::Result<bool> {
         let mut has_caught_up = self.wait_for_input(false).await?;
         if has_caught_up {
-            wait_until(step_timeout, || self.forwarded_steps() > steps_before || self.has_finished()).await;
+            wait_until(step_timeout, || {
+                self.forwarded_steps() > steps_before || self.has_finished()
+            })
+            .await;
             has_caught_up = !awaits_commit || self.wait_for_input(true).await?;
         }
         self.wait_until_quiet().await;
         Ok(has_caught_up)
     }
 
-    /// Waits until the program has fetched, or committed, all released lines. The time that it needs to start does not count.
+    /// Waits until the program has fetched, or committed, all released lines. The time that it
+    /// needs to start does not count.
     async fn wait_for_input(&self, needs_commit: bool) -> anyhow::Result<bool> {
         let Some(feed) = self.input.feed() else { return Ok(true) };
         let lines = i64::try_from(feed.released_lines())?;

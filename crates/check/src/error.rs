@@ -2,7 +2,8 @@
 
 use std::error::Error;
 
-/// The options of a check are invalid, or name something that does not work. No state of the program can cure that.
+/// The options of a check are invalid, or name something that does not work. No state of the
+/// program can cure that.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct CheckUsageError(Box<dyn Error + Send + Sync>);

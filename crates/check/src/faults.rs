@@ -1,12 +1,16 @@
-//! Plays one fault against the running program, and meters the input so that the fault meets work in flight.
+//! Plays one fault against the running program, and meters the input so that the fault meets work
+//! in flight.
 //!
-//! The cluster sees every request. To crash the program at an exact step, it holds back a request or its response, the supervisor kills
-//! the program, and the request is then dropped or stays applied. Everything that happens here can also happen in production, so the
-//! timing decides only whether a mistake is found. It cannot make a sound program fail.
+//! The cluster sees every request. To crash the program at an exact step, it holds back a request
+//! or its response, the supervisor kills the program, and the request is then dropped or stays
+//! applied. Everything that happens here can also happen in production, so the timing decides only
+//! whether a mistake is found. It cannot make a sound program fail.
 //!
-//! The crashes, `deploy` and `refused-writes` consist of rounds, and each round looks for another mistake. For example, only one round holds
-//! a write for longer than a `flush(30)`. So no round may be left out. If one meets no request, because the input is used up or the program
-//! is slow to start, the run ends there and is judged. The fault then continues with that round in a new run, which has the whole input again.
+//! The crashes, `deploy` and `refused-writes` consist of rounds, and each round looks for another
+//! mistake. For example, only one round holds a write for longer than a `flush(30)`. So no round
+//! may be left out. If one meets no request, because the input is used up or the program is slow to
+//! start, the run ends there and is judged. The fault then continues with that round in a new run,
+//! which has the whole input again.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -29,10 +33,12 @@ use super::run::{FEED_INTERVAL, FinishedRun, Run, RunKind, committed_offset, cur
 use super::supervisor::{Phase, StopSignal};
 use crate::args::fault::{CrashPoint, Fault};
 
-/// How often the program is killed at a random moment. A crash at an exact step is played twice, or once for each output topic.
+/// How often the program is killed at a random moment. A crash at an exact step is played twice, or
+/// once for each output topic.
 const RANDOM_ROUNDS: usize = 4;
-/// The same for a program with a database. No request marks the gap between two of its transactions, so only these kills can hit it. If
-/// the program spends half of its time in that gap, four kills would miss it in one check of 16.
+/// The same for a program with a database. No request marks the gap between two of its
+/// transactions, so only these kills can hit it. If the program spends half of its time in that
+/// gap, four kills would miss it in one check of 16.
 const RANDOM_ROUNDS_WITH_DATABASE: usize = 12;
 /// The share of the remaining input in one burst.
 const BURST_SHARE: f64 = 0.1;
@@ -40,22 +46,28 @@ const BURST_SHARE: f64 = 0.1;
 const DOWNTIME_SHARE: f64 = 0.02;
 /// Asynchronous work goes on while a request is held, so the kill must follow quickly.
 const TRIGGER_INTERVAL: Duration = Duration::from_millis(2);
-/// Requests within this time belong to the same step of the program, such as one commit for each partition.
+/// Requests within this time belong to the same step of the program, such as one commit for each
+/// partition.
 const STEP_TIME: Duration = Duration::from_millis(300);
-/// A burst that aims at a commit is spread over so many portions, because the time of that commit is only an estimate.
+/// A burst that aims at a commit is spread over so many portions, because the time of that commit
+/// is only an estimate.
 const AIMED_PORTIONS: u32 = 6;
 /// No client retries a write after this error.
 const REFUSAL: ErrorCode = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-/// Writes are refused for at least this long, so that a program that exits also meets the refusal after its restart.
+/// Writes are refused for at least this long, so that a program that exits also meets the refusal
+/// after its restart.
 const MIN_REFUSAL_TIME: Duration = Duration::from_secs(3);
-/// How often a single write to each topic is refused. That write can be the last one of its batch, which even a careless program checks.
-/// With three leaders that happens in one round of three, so all rounds miss such a program in about one check of 700.
+/// How often a single write to each topic is refused. That write can be the last one of its batch,
+/// which even a careless program checks. With three leaders that happens in one round of three, so
+/// all rounds miss such a program in about one check of 700.
 const SINGLE_REFUSALS: usize = 6;
-/// The other member of `rebalance` joins and leaves, and a cooperative group needs two rounds for each of these changes.
+/// The other member of `rebalance` joins and leaves, and a cooperative group needs two rounds for
+/// each of these changes.
 const MAX_REVOCATIONS: usize = 4;
 /// Short enough for any session timeout.
 const HEARTBEAT_DELAY: Duration = Duration::from_secs(1);
-/// Long enough to remove a member from its group, and shorter than the request timeout of any client.
+/// Long enough to remove a member from its group, and shorter than the request timeout of any
+/// client.
 const COMMIT_DELAY: Duration = Duration::from_secs(2);
 /// How long writes must be retried after SIGTERM.
 const RETRY_TIME: Duration = Duration::from_millis(1_500);
@@ -83,7 +95,8 @@ impl Program for Run<'_> {
 impl Run<'_> {
     /// Feeds the program slowly until `work` is done, and then releases the rest of the input.
     pub(super) async fn with_metered_input<T>(&self, work: impl Future<Output = T>) -> T {
-        // The faults at the dependencies feed single lines to an idle program, and records may expire only when it has committed all of them.
+        // The faults at the dependencies feed single lines to an idle program, and records may
+        // expire only when it has committed all of them.
         let is_metered =
             !matches!(self.plan.kind, RunKind::Fault(Fault::Dependency(_) | Fault::RecordsExpire));
         let metering = async {
@@ -110,7 +123,8 @@ impl Run<'_> {
 
     /// Releases a share of the remaining lines that have an effect.
     ///
-    /// A program that announces each of 40 customers once may write only for the first 100 of 1,000 lines. The fault must meet those.
+    /// A program that announces each of 40 customers once may write only for the first 100 of 1,000
+    /// lines. The fault must meet those.
     fn release(&self, share: f64) {
         if let Some(feed) = self.input.feed() {
             let end = self.plan.profile.productive_lines.min(feed.total() - self.tail_lines());
@@ -129,7 +143,9 @@ impl Run<'_> {
     }
 
     pub(super) fn is_at_tail(&self) -> bool {
-        self.input.feed().is_some_and(|feed| feed.released() >= (feed.total() - self.tail_lines()) as f64)
+        self.input
+            .feed()
+            .is_some_and(|feed| feed.released() >= (feed.total() - self.tail_lines()) as f64)
     }
 
     /// Releases all input except for its tail, and gives the program the time to commit it.
@@ -147,20 +163,28 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Starts the program, and plays the fault. Returns the reason if the fault met nothing that it could hurt.
-    pub(super) async fn play(&self, fault: Fault, run: &mut FinishedRun) -> anyhow::Result<Option<String>> {
+    /// Starts the program, and plays the fault. Returns the reason if the fault met nothing that it
+    /// could hurt.
+    pub(super) async fn play(
+        &self,
+        fault: Fault,
+        run: &mut FinishedRun,
+    ) -> anyhow::Result<Option<String>> {
         // These two faults disturb the first start.
         if !matches!(fault, Fault::Cluster(Scenario::DeadBootstrapHost) | Fault::StalledReads) {
             self.warm_up().await?;
         }
         let is_played = match fault {
-            Fault::Cluster(scenario) => return self.play_scenario(scenario, &mut run.next_round).await,
+            Fault::Cluster(scenario) => {
+                return self.play_scenario(scenario, &mut run.next_round).await;
+            }
             Fault::StalledWrites => self.stall_writes().await?,
             Fault::StalledReads => self.stall_reads(&mut run.facts.held_topics).await?,
             Fault::BrokenDependency => self.break_dependency(&mut run.facts).await?,
             Fault::RecordsExpire => {
                 run.facts.log_starts = self.expire_records().await?;
-                let reason = "the program did not commit its first lines, so none of them could expire";
+                let reason =
+                    "the program did not commit its first lines, so none of them could expire";
                 return Ok(run.facts.log_starts.is_empty().then(|| reason.to_owned()));
             }
             Fault::SessionExpires => self.expire_session().await?,
@@ -170,16 +194,19 @@ impl Run<'_> {
                     Fault::Dependency(fault) => self.disturb_steps(fault, run).await?,
                     _ => self.stop_repeatedly(fault, &mut run.stops).await?,
                 };
-                // The first round of a run has had the whole input, so continuing with it would not help.
+                // The first round of a run has had the whole input, so continuing with it would not
+                // help.
                 run.next_round = missed_round.filter(|round| *round > self.plan.first_round);
                 missed_round != Some(self.plan.first_round)
             }
         };
-        Ok((!is_played).then(|| "the program did not send the request that the fault waits for".to_owned()))
+        Ok((!is_played)
+            .then(|| "the program did not send the request that the fault waits for".to_owned()))
     }
 
-    /// Waits until the group has an offset in each partition, as it has in production. Without one, `auto.offset.reset=latest` would skip
-    /// records after any restart, which says nothing about the program's code.
+    /// Waits until the group has an offset in each partition, as it has in production. Without one,
+    /// `auto.offset.reset=latest` would skip records after any restart, which says nothing about
+    /// the program's code.
     pub(super) async fn warm_up(&self) -> anyhow::Result<()> {
         if matches!(self.input, Input::None) {
             // A producer may finish quickly, so its fault is armed from the start.
@@ -187,7 +214,8 @@ impl Run<'_> {
             return Ok(());
         }
         self.start_program().await?;
-        let Some(feed) = self.input.feed().filter(|_| !self.plan.profile.commit_interval.is_zero()) else {
+        let Some(feed) = self.input.feed().filter(|_| !self.plan.profile.commit_interval.is_zero())
+        else {
             return Ok(());
         };
         feed.release_one_of_each_partition();
@@ -211,37 +239,47 @@ impl Run<'_> {
         next_round: &mut Option<usize>,
     ) -> anyhow::Result<Option<String>> {
         let exits = self.supervisor.status().exits;
-        // A program may be careless with only some of its topics. Each of those gets a run in which one of its leaders dies.
+        // A program may be careless with only some of its topics. Each of those gets a run in which
+        // one of its leaders dies.
         let mut topic = None;
         if scenario == Scenario::UnreplicatedLeaderDies {
-            let (topics, round) = (&self.plan.profile.usage.topics_without_acks_all, self.plan.first_round);
+            let (topics, round) =
+                (&self.plan.profile.usage.topics_without_acks_all, self.plan.first_round);
             topic = topics.iter().nth(round).map(String::as_str);
             *next_round = (round + 1 < topics.len()).then_some(round + 1);
         }
-        let play = self.cluster.play(scenario, topic).seed(self.plan.seed).timeout(self.setup.args.timeout);
+        let play = self
+            .cluster
+            .play(scenario, topic)
+            .seed(self.plan.seed)
+            .timeout(self.setup.args.timeout);
         let played = tokio::select! {
             played = play.program(self) => played?,
             Err(error) = self.release_bursts_before_revocations(), if scenario == Scenario::Rebalance => return Err(error),
         };
-        // A program that exits in a rebalance has felt it, even though the other member is then left without partitions.
+        // A program that exits in a rebalance has felt it, even though the other member is then
+        // left without partitions.
         let has_exited = scenario == Scenario::Rebalance && self.supervisor.status().exits > exits;
         Ok(played.not_tested.filter(|_| !has_exited))
     }
 
     /// Makes sure that the program has unfinished work when it loses its partitions.
     ///
-    /// A member learns of a rebalance from the response to its next heartbeat, up to seconds later. At the metered rate, a worker is idle
-    /// most of that time. So that heartbeat is held until the program has begun a burst.
+    /// A member learns of a rebalance from the response to its next heartbeat, up to seconds later.
+    /// At the metered rate, a worker is idle most of that time. So that heartbeat is held until the
+    /// program has begun a burst.
     async fn release_bursts_before_revocations(&self) -> anyhow::Result<()> {
-        let is_rebalancing = |group: &GroupStatus| !group.members.is_empty() && group.state != "Stable";
+        let is_rebalancing =
+            |group: &GroupStatus| !group.members.is_empty() && group.state != "Stable";
         for _ in 0..MAX_REVOCATIONS {
             while self.supervisor.status().phase != Phase::Working
                 || !self.groups().await?.iter().any(is_rebalancing)
             {
                 sleep(STEP_TIME / 10).await;
             }
-            let hold =
-                |api| self.cluster.intercept(Intercept::on(api), InterceptAction::delay(HEARTBEAT_DELAY));
+            let hold = |api| {
+                self.cluster.intercept(Intercept::on(api), InterceptAction::delay(HEARTBEAT_DELAY))
+            };
             let held = [hold(ApiKey::Heartbeat)?, hold(ApiKey::ConsumerGroupHeartbeat)?];
             if self.wait_for_trigger(self.plan.request_timeout, || held.iter().any(is_hit)).await {
                 timeout(HEARTBEAT_DELAY, self.wait_for_moment(0.5)).await.ok();
@@ -254,26 +292,29 @@ impl Run<'_> {
 
     /// Returns the round that has met no write, if there is one.
     async fn refuse_writes(&self) -> anyhow::Result<Option<usize>> {
-        let (topics, has_transactions) = (self.output_topics(), self.plan.profile.usage.has_transactions);
+        let (topics, has_transactions) =
+            (self.output_topics(), self.plan.profile.usage.has_transactions);
         let single_rounds = if has_transactions { 1 } else { SINGLE_REFUSALS * topics.len() };
         let tail_round = single_rounds + topics.len();
         let rounds = tail_round + self.plan.profile.tail.rounds();
-        for (round, topic) in topics.into_iter().cycle().take(rounds).enumerate().skip(self.plan.first_round)
+        for (round, topic) in
+            topics.into_iter().cycle().take(rounds).enumerate().skip(self.plan.first_round)
         {
             if round > tail_round.max(self.plan.first_round) {
                 // The previous round has used up the tail.
                 return Ok(Some(round));
             }
             if round > self.plan.first_round {
-                // The program may have stopped at the previous refusal. First it gets the chance to commit what it has not written.
+                // The program may have stopped at the previous refusal. First it gets the chance to
+                // commit what it has not written.
                 self.stop_after_commit().await?;
                 self.restart().await;
             }
             if round >= tail_round {
                 self.advance_to_tail().await?;
             }
-            let writes =
-                Intercept::on(ApiKey::Produce).topic(self.tail_topic(round, tail_round).unwrap_or(topic));
+            let writes = Intercept::on(ApiKey::Produce)
+                .topic(self.tail_topic(round, tail_round).unwrap_or(topic));
             let is_played = match (round < single_rounds, has_transactions) {
                 (true, true) => self.refuse_one_transaction().await?,
                 (true, false) => self.refuse_one_write(writes).await?,
@@ -286,8 +327,9 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// A lasting refusal makes most programs exit sooner or later, and the restart rewinds their input. Only if a single transaction
-    /// fails does a program show whether it rewinds by itself, or whether its next transaction commits past the aborted records.
+    /// A lasting refusal makes most programs exit sooner or later, and the restart rewinds their
+    /// input. Only if a single transaction fails does a program show whether it rewinds by itself,
+    /// or whether its next transaction commits past the aborted records.
     async fn refuse_one_transaction(&self) -> anyhow::Result<bool> {
         let action = InterceptAction::error(ErrorCode::TRANSACTION_ABORTABLE);
         let is_played = self.hold(Intercept::on(ApiKey::Produce).times(1), action).await?.is_some();
@@ -296,11 +338,14 @@ impl Run<'_> {
         Ok(is_played)
     }
 
-    /// Any program notices that all of its writes fail. One that checks only the last write of a batch, or that lets a success overwrite
-    /// an error, loses records only if one broker refuses them while the others do not.
+    /// Any program notices that all of its writes fail. One that checks only the last write of a
+    /// batch, or that lets a success overwrite an error, loses records only if one broker refuses
+    /// them while the others do not.
     async fn refuse_one_write(&self, writes: Intercept) -> anyhow::Result<bool> {
-        let refusal = self.cluster.intercept(writes.clone().times(1), InterceptAction::error(REFUSAL))?;
-        // The other writes are delayed, so that their acknowledgements reach the program after the error.
+        let refusal =
+            self.cluster.intercept(writes.clone().times(1), InterceptAction::error(REFUSAL))?;
+        // The other writes are delayed, so that their acknowledgements reach the program after the
+        // error.
         let _delay = self.cluster.intercept(writes, InterceptAction::delay(STEP_TIME))?;
         let is_played = self.provoke(|| is_hit(&refusal)).await;
         sleep(STEP_TIME).await;
@@ -313,19 +358,25 @@ impl Run<'_> {
             return Ok(false);
         };
         sleep(MIN_REFUSAL_TIME).await;
-        self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, || self.supervisor.status().exits > exits).await;
+        self.wait_for_trigger(LONG_HOLD - MIN_REFUSAL_TIME, || {
+            self.supervisor.status().exits > exits
+        })
+        .await;
         Ok(true)
     }
 
-    /// Makes the program retry all writes for a long time, while the rest of its input piles up in its queues.
+    /// Makes the program retry all writes for a long time, while the rest of its input piles up in
+    /// its queues.
     ///
-    /// The crashes hold writes too, but their restart repairs whatever the program has dropped and not yet committed. Here it goes on.
-    /// The writes get an error instead of a delay, so that no request of an abandoned connection can overtake a later one.
+    /// The crashes hold writes too, but their restart repairs whatever the program has dropped and
+    /// not yet committed. Here it goes on. The writes get an error instead of a delay, so that no
+    /// request of an abandoned connection can overtake a later one.
     async fn stall_writes(&self) -> anyhow::Result<bool> {
         let mut guards = Vec::new();
         for topic in self.output_topics() {
             let action = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
-            guards.push(self.cluster.intercept(Intercept::on(ApiKey::Produce).topic(topic), action)?);
+            guards
+                .push(self.cluster.intercept(Intercept::on(ApiKey::Produce).topic(topic), action)?);
         }
         let is_played = self.provoke(|| guards.iter().any(is_hit)).await;
         if is_played {
@@ -335,21 +386,24 @@ impl Run<'_> {
         Ok(is_played)
     }
 
-    /// Holds the program's first fetches from the topics that it reads beside its input: from all preloaded ones at its first start, and
-    /// then from one topic at each restart.
+    /// Holds the program's first fetches from the topics that it reads beside its input: from all
+    /// preloaded ones at its first start, and then from one topic at each restart.
     ///
-    /// Such a topic holds a lookup table, or the state that the program restores. Suppose that it reads that topic until a `poll(3)` is
-    /// empty. Behind a slow broker it then begins with an empty table, and writes wrong results without any error.
+    /// Such a topic holds a lookup table, or the state that the program restores. Suppose that it
+    /// reads that topic until a `poll(3)` is empty. Behind a slow broker it then begins with an
+    /// empty table, and writes wrong results without any error.
     async fn stall_reads(&self, held_topics: &mut BTreeSet<String>) -> anyhow::Result<bool> {
         let preloaded: Vec<_> = self.setup.args.preloads.iter().map(|(topic, _)| topic).collect();
         let mut is_played =
             preloaded.is_empty() || self.start_with_held_fetches(&preloaded, held_topics).await?;
         self.warm_up().await?;
-        // Only a restart shows all topics, because a changelog may not even exist at the first start.
+        // Only a restart shows all topics, because a changelog may not even exist at the first
+        // start.
         self.release_burst(BURST_SHARE);
         sleep(self.plan.profile.result_pause).await;
         self.stop_after_commit().await?;
-        // A program without a feed may have no work left. Any other one has shown its topics only when it is at work again.
+        // A program without a feed may have no work left. Any other one has shown its topics only
+        // when it is at work again.
         is_played &= self.restart().await || self.input.feed().is_none();
         let mut topics: BTreeSet<_> =
             self.cluster.traffic().rereads.into_keys().map(|(topic, _)| topic).collect();
@@ -363,10 +417,12 @@ impl Run<'_> {
         Ok(is_played)
     }
 
-    /// Starts the program, holds its fetches from `topics`, and adds those that it has fetched from to `held_topics`.
+    /// Starts the program, holds its fetches from `topics`, and adds those that it has fetched from
+    /// to `held_topics`.
     ///
-    /// A program need not read such a topic at each start, because it may keep its table on disk. But only a program that is at work has
-    /// shown that it does without the topic. Returns false if it has neither fetched nor begun to work.
+    /// A program need not read such a topic at each start, because it may keep its table on disk.
+    /// But only a program that is at work has shown that it does without the topic. Returns false
+    /// if it has neither fetched nor begun to work.
     async fn start_with_held_fetches(
         &self,
         topics: &[&String],
@@ -392,7 +448,8 @@ impl Run<'_> {
                 held_topics.insert((*topic).clone());
             }
         }
-        // Waits until the program is at work, or the next SIGTERM would hit it while it is still loading.
+        // Waits until the program is at work, or the next SIGTERM would hit it while it is still
+        // loading.
         self.restart().await;
         Ok(is_played)
     }
@@ -405,13 +462,17 @@ impl Run<'_> {
         self.supervisor.expire_sessions().await
     }
 
-    /// Removes the program from its groups while its commit is delayed, so that the coordinator refuses that commit.
+    /// Removes the program from its groups while its commit is delayed, so that the coordinator
+    /// refuses that commit.
     ///
-    /// Libraries hide most other commit errors by retrying. This one reaches the program, which then gets its uncommitted records again
-    /// while it still has its buffers and its state.
+    /// Libraries hide most other commit errors by retrying. This one reaches the program, which
+    /// then gets its uncommitted records again while it still has its buffers and its state.
     async fn expire_session(&self) -> anyhow::Result<bool> {
-        let api =
-            if self.plan.profile.usage.commits { ApiKey::OffsetCommit } else { ApiKey::TxnOffsetCommit };
+        let api = if self.plan.profile.usage.commits {
+            ApiKey::OffsetCommit
+        } else {
+            ApiKey::TxnOffsetCommit
+        };
         let delayed = self.hold(Intercept::on(api), InterceptAction::delay(COMMIT_DELAY)).await?;
         let mut expired = 0;
         for member in self.groups().await?.into_iter().flat_map(|group| group.members) {
@@ -422,13 +483,18 @@ impl Run<'_> {
     }
 
     /// Returns the round that has met no request, if there is one.
-    async fn stop_repeatedly(&self, fault: Fault, stops: &mut Vec<String>) -> anyhow::Result<Option<usize>> {
+    async fn stop_repeatedly(
+        &self,
+        fault: Fault,
+        stops: &mut Vec<String>,
+    ) -> anyhow::Result<Option<usize>> {
         use CrashPoint::{
             AfterCommit, AfterTransaction, AfterWrite, BeforeCommit, BeforeWrite, InTransaction,
         };
 
         let (mut random, mut commit_period) = (StdRng::seed_from_u64(self.plan.seed), None);
-        let (drop_request, drop_response) = (InterceptAction::lose_request, InterceptAction::lose_response);
+        let (drop_request, drop_response) =
+            (InterceptAction::lose_request, InterceptAction::lose_response);
         let topics = self.output_topics();
         let has_database = self.setup.args.observe.is_some() || self.setup.args.reset.is_some();
         let random_rounds = if has_database { RANDOM_ROUNDS_WITH_DATABASE } else { RANDOM_ROUNDS };
@@ -439,8 +505,10 @@ impl Run<'_> {
             Fault::Crash(BeforeCommit | InTransaction | AfterTransaction) => 2,
             _ => random_rounds + topics.len(),
         };
-        let can_lose_work =
-            matches!(fault, Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy);
+        let can_lose_work = matches!(
+            fault,
+            Fault::Crash(AfterCommit | BeforeWrite | CrashPoint::AfterFetch) | Fault::Deploy
+        );
         let tail_rounds = if can_lose_work { self.plan.profile.tail.rounds() } else { 0 };
         for round in self.plan.first_round..rounds + tail_rounds {
             if round > rounds.max(self.plan.first_round) {
@@ -458,10 +526,12 @@ impl Run<'_> {
                     .topic(self.tail_topic(round, rounds).unwrap_or(topics[turn % topics.len()]))
             };
             // Each round takes another part of the time that the program needs for a burst.
-            let moment = ((round % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
+            let moment =
+                ((round % RANDOM_ROUNDS) as f64 + random.random::<f64>()) / RANDOM_ROUNDS as f64;
             let trigger = match fault {
-                // Of each topic, only one write is held at first, which blocks one broker's connection. The other brokers then acknowledge
-                // later records, which misleads a program that commits the highest acknowledged offset.
+                // Of each topic, only one write is held at first, which blocks one broker's
+                // connection. The other brokers then acknowledge later records, which misleads a
+                // program that commits the highest acknowledged offset.
                 Fault::Crash(AfterCommit) if delays_writes && round < rounds / 2 => {
                     self.hold_until_commit(writes(round / 2).times(1), STEP_TIME).await?
                 }
@@ -480,13 +550,20 @@ impl Run<'_> {
                 Fault::Crash(AfterTransaction) => {
                     self.hold(Intercept::on(ApiKey::EndTxn), drop_response()).await?
                 }
-                // A producer sends within milliseconds. Only if it has to retry does it show whether the shutdown waits for it.
+                // A producer sends within milliseconds. Only if it has to retry does it show
+                // whether the shutdown waits for it.
                 Fault::Deploy if delays_writes => {
-                    self.hold(writes(round / 2), InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS))
-                        .await?
+                    self.hold(
+                        writes(round / 2),
+                        InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS),
+                    )
+                    .await?
                 }
-                // A random moment seldom falls into the milliseconds before a write arrives, so a loss there would hardly ever repeat.
-                Fault::Crash(CrashPoint::AfterFetch) if (random_rounds..rounds).contains(&round) => {
+                // A random moment seldom falls into the milliseconds before a write arrives, so a
+                // loss there would hardly ever repeat.
+                Fault::Crash(CrashPoint::AfterFetch)
+                    if (random_rounds..rounds).contains(&round) =>
+                {
                     self.hold(writes(round), drop_request()).await?
                 }
                 _ => self.wait_for_moment(moment).await,
@@ -503,10 +580,12 @@ impl Run<'_> {
                 tokio::join!(self.supervisor.stop(StopSignal::Terminate), healing).0?;
             } else {
                 if delays_writes && fault == Fault::Crash(BeforeWrite) {
-                    // A program that does not wait for its write needs a moment to respond, or to mark its record as sent.
-                    // One that waits with a timeout needs longer. If it commits offsets, `crash-after-commit` has tried that already.
+                    // A program that does not wait for its write needs a moment to respond, or to
+                    // mark its record as sent. One that waits with a timeout needs longer. If it
+                    // commits offsets, `crash-after-commit` has tried that already.
                     let is_long = !self.plan.profile.usage.commits && round / 2 < topics.len();
-                    wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done()).await;
+                    wait_until(if is_long { LONG_HOLD } else { STEP_TIME }, || self.is_done())
+                        .await;
                 }
                 self.supervisor.begin_downtime("the program is killed");
                 self.supervisor.stop(StopSignal::Kill).await?;
@@ -519,7 +598,8 @@ impl Run<'_> {
             self.release(DOWNTIME_SHARE);
             self.restart().await;
             if self.input.feed().is_some() && round + 1 < rounds {
-                // Otherwise every round would hit the first request after a start, with the same redelivered records.
+                // Otherwise every round would hit the first request after a start, with the same
+                // redelivered records.
                 sleep(STEP_TIME).await;
             }
         }
@@ -527,12 +607,17 @@ impl Run<'_> {
     }
 
     /// Intercepts requests, and returns as soon as the first one has arrived. `None` if none has.
-    async fn hold(&self, requests: Intercept, action: InterceptAction) -> anyhow::Result<Option<Trigger>> {
+    async fn hold(
+        &self,
+        requests: Intercept,
+        action: InterceptAction,
+    ) -> anyhow::Result<Option<Trigger>> {
         let guard = self.cluster.intercept(requests, action)?;
         Ok(self.provoke(|| is_hit(&guard)).await.then_some(Trigger { held: Some(guard) }))
     }
 
-    /// Holds the writes, and gives a commit one interval to pass them. A sound program sends none, because it waits for its writes.
+    /// Holds the writes, and gives a commit one interval to pass them. A sound program sends none,
+    /// because it waits for its writes.
     async fn hold_until_commit(
         &self,
         writes: Intercept,
@@ -546,11 +631,16 @@ impl Run<'_> {
         Ok(held)
     }
 
-    /// Releases a burst just before the next commit is due, and returns when that commit has been received.
+    /// Releases a burst just before the next commit is due, and returns when that commit has been
+    /// received.
     ///
-    /// Suppose that a program commits automatically every 20 s, and that a worker needs 1 s for a burst. A burst at any other time would be
-    /// finished at the commit, and the crash would lose nothing. So the first round measures the `period` between two commits.
-    async fn aim_at_commit(&self, period: &mut Option<Duration>) -> anyhow::Result<Option<Trigger>> {
+    /// Suppose that a program commits automatically every 20 s, and that a worker needs 1 s for a
+    /// burst. A burst at any other time would be finished at the commit, and the crash would lose
+    /// nothing. So the first round measures the `period` between two commits.
+    async fn aim_at_commit(
+        &self,
+        period: &mut Option<Duration>,
+    ) -> anyhow::Result<Option<Trigger>> {
         // Before the tail, the program has just committed, and gets no input for another commit.
         if !self.is_at_tail() {
             self.wait_for_commit(self.plan.request_timeout).await;
@@ -561,8 +651,9 @@ impl Run<'_> {
             self.wait_for_commit(self.plan.request_timeout).await;
         }
         sleep(period.get_or_insert(committed_at.elapsed()).saturating_sub(STEP_TIME)).await;
-        let guard =
-            self.cluster.intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::lose_response())?;
+        let guard = self
+            .cluster
+            .intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::lose_response())?;
         for _ in 0..AIMED_PORTIONS {
             self.release_burst(2.0 * BURST_SHARE / f64::from(AIMED_PORTIONS));
             if self.wait_for_trigger(STEP_TIME / AIMED_PORTIONS, || is_hit(&guard)).await {
@@ -584,7 +675,8 @@ impl Run<'_> {
             Some(feed) => (feed.released() - released_before) / feed.total() as f64,
             None => BURST_SHARE,
         };
-        // The square favours early moments, because the measured time of a quick program is mostly waiting.
+        // The square favours early moments, because the measured time of a quick program is mostly
+        // waiting.
         sleep(self.plan.profile.work_time.mul_f64(burst * share * share)).await;
         has_work.then_some(Trigger { held: None })
     }
@@ -594,8 +686,9 @@ impl Run<'_> {
         wait_until(limit, || self.cluster.traffic().requests.commits > before).await;
     }
 
-    /// Releases bursts until `condition` is true. They grow, because some programs act only after a number of records. The last one is all
-    /// that remains, because a program may write to a topic for only one of its lines.
+    /// Releases bursts until `condition` is true. They grow, because some programs act only after a
+    /// number of records. The last one is all that remains, because a program may write to a topic
+    /// for only one of its lines.
     async fn provoke(&self, condition: impl Fn() -> bool) -> bool {
         for share in [BURST_SHARE, 4.0 * BURST_SHARE, 1.0] {
             self.release_burst(share);
@@ -614,13 +707,15 @@ impl Run<'_> {
         condition()
     }
 
-    /// The topics whose writes are disturbed. They take turns, because a program that waits for its first topic may be careless with its
-    /// second one, and would never get there if both were held.
+    /// The topics whose writes are disturbed. They take turns, because a program that waits for its
+    /// first topic may be careless with its second one, and would never get there if both were
+    /// held.
     fn output_topics(&self) -> Vec<&String> {
         self.plan.profile.usage.written_topics.iter().collect()
     }
 
-    /// The topic whose writes this round disturbs, if it is one of the rounds at the tail of the input.
+    /// The topic whose writes this round disturbs, if it is one of the rounds at the tail of the
+    /// input.
     fn tail_topic(&self, round: usize, first_tail_round: usize) -> Option<&String> {
         self.plan.profile.tail.topics.get(round.checked_sub(first_tail_round)?)
     }
@@ -639,9 +734,15 @@ impl Run<'_> {
                 format!("{verb} after {} lines of input.", feed.written())
             }
             Input::Feed(feed) => {
-                format!("{verb} after {} lines of input; committed: {}.", feed.written(), offsets.join(", "))
+                format!(
+                    "{verb} after {} lines of input; committed: {}.",
+                    feed.written(),
+                    offsets.join(", ")
+                )
             }
-            Input::Drive(driver) => format!("{verb} after {} accepted requests.", driver.accepted()),
+            Input::Drive(driver) => {
+                format!("{verb} after {} accepted requests.", driver.accepted())
+            }
             Input::None => {
                 format!("{verb} after {} written batches.", self.cluster.traffic().requests.writes)
             }

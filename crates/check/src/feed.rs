@@ -1,4 +1,5 @@
-//! `--feed` and `--preload`: writes the lines of files to topics. Every run gets the same keys, partitions and timestamps.
+//! `--feed` and `--preload`: writes the lines of files to topics. Every run gets the same keys,
+//! partitions and timestamps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,7 +73,8 @@ impl Feed {
                 // All files advance together, so that each of them lasts for the whole run.
                 let position = index * total / records.len();
                 let timestamp = Some(first_timestamp + i64::try_from(position)?);
-                let (records, lines) = &mut by_partition[file.partition_of(index, record, count.try_into()?)];
+                let (records, lines) =
+                    &mut by_partition[file.partition_of(index, record, count.try_into()?)];
                 records.push((position, NewRecord { timestamp, ..record.clone() }));
                 lines.push(LineIndex(lines_before + index));
             }
@@ -138,7 +140,8 @@ impl Feed {
         }
     }
 
-    /// Releases so many further lines, but none from the position `end` on. Returns whether there was any.
+    /// Releases so many further lines, but none from the position `end` on. Returns whether there
+    /// was any.
     pub(super) fn release_lines(&self, lines: usize, end: usize) -> bool {
         let before = self.released_lines();
         while self.released_lines() - before < lines && self.released() < end as f64 {
@@ -147,7 +150,8 @@ impl Feed {
         self.released_lines() > before
     }
 
-    /// The number of lines that are written, or about to be. With several files, a position can have several lines or none.
+    /// The number of lines that are written, or about to be. With several files, a position can
+    /// have several lines or none.
     pub(super) fn released_lines(&self) -> usize {
         let released_of = |feed: &PartitionFeed| {
             let end = *feed.released.borrow();
@@ -162,12 +166,16 @@ impl Feed {
         }
     }
 
-    /// Writes whole partitions, beginning with the last. A result that depends on the order between partitions then differs from that of
-    /// a steady feed, and is not mistaken for the effect of a fault.
+    /// Writes whole partitions, beginning with the last. A result that depends on the order between
+    /// partitions then differs from that of a steady feed, and is not mistaken for the effect of a
+    /// fault.
     pub(super) async fn write_as_backlog(&self) {
         for feed in self.partitions.iter().rev() {
             feed.release_before(usize::MAX);
-            wait_until(WRITE_TIMEOUT, || feed.written.load(Ordering::Acquire) == feed.records.len()).await;
+            wait_until(WRITE_TIMEOUT, || {
+                feed.written.load(Ordering::Acquire) == feed.records.len()
+            })
+            .await;
         }
     }
 
@@ -218,9 +226,11 @@ impl PartitionFeed {
                 }
                 batch.push(record.clone());
             }
-            let first = cluster.produce_within(&self.name.0, self.name.1, &batch, WRITE_TIMEOUT).await?;
+            let first =
+                cluster.produce_within(&self.name.0, self.name.1, &batch, WRITE_TIMEOUT).await?;
             self.offsets.lock().extend((first..).take(batch.len()));
-            self.end_offset.store(first.saturating_add_unsigned(batch.len() as u64), Ordering::Release);
+            self.end_offset
+                .store(first.saturating_add_unsigned(batch.len() as u64), Ordering::Release);
             self.written.fetch_add(batch.len(), Ordering::Release);
             rest = &rest[batch.len()..];
         }

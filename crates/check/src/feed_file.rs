@@ -11,9 +11,11 @@ use milena_schemas::{ParsedSchema, SchemaRegistry, Version};
 
 use crate::args::CheckArgs;
 
-/// Turns the lines of a file into records. The command implements it, because it shares these formats with `milena produce`.
+/// Turns the lines of a file into records. The command implements it, because it shares these
+/// formats with `milena produce`.
 pub trait FeedReader: Debug + Sync {
-    /// Reads a file, without its empty lines. The key of a plain value is the number of its line, which counts on from `lines_before`.
+    /// Reads a file, without its empty lines. The key of a plain value is the number of its line,
+    /// which counts on from `lines_before`.
     ///
     /// # Errors
     /// The file cannot be read or is empty, or a line does not fit its format or its schema.
@@ -25,7 +27,8 @@ pub trait FeedReader: Debug + Sync {
         lines_before: &mut u64,
     ) -> anyhow::Result<FeedFile>;
 
-    /// Writes the keys and values of these records with their schemas. A part without an encoder stays as it is.
+    /// Writes the keys and values of these records with their schemas. A part without an encoder
+    /// stays as it is.
     ///
     /// # Errors
     /// A record does not fit its schema.
@@ -55,8 +58,8 @@ pub struct FeedFile {
 impl FeedFile {
     /// Returns the partition for the encoded `record` with this index.
     ///
-    /// A key decides as in Java's producer, so that two topics can be joined. Records without a key stay together if they were sampled from
-    /// the same partition, because their order may matter.
+    /// A key decides as in Java's producer, so that two topics can be joined. Records without a key
+    /// stay together if they were sampled from the same partition, because their order may matter.
     pub fn partition_of(&self, index: usize, record: &NewRecord, partitions: usize) -> usize {
         match (&record.key, self.source_partitions[index]) {
             (Some(key), _) => partition_for_key(key, partitions) as usize,
@@ -65,15 +68,19 @@ impl FeedFile {
         }
     }
 
-    /// Returns the records for a new cluster. With a schema, they need its id in that cluster's registry.
+    /// Returns the records for a new cluster. With a schema, they need its id in that cluster's
+    /// registry.
     pub(super) async fn encode(
         &self,
         reader: &dyn FeedReader,
         registry: Option<&SchemaRegistry>,
     ) -> anyhow::Result<Cow<'_, [NewRecord]>> {
         let Some(registry) = registry else { return Ok(Cow::Borrowed(&self.records)) };
-        let key = register(registry, &format!("{}-key", self.topic), self.key_schema.as_ref()).await?;
-        let value = register(registry, &format!("{}-value", self.topic), self.value_schema.as_ref()).await?;
+        let key =
+            register(registry, &format!("{}-key", self.topic), self.key_schema.as_ref()).await?;
+        let value =
+            register(registry, &format!("{}-value", self.topic), self.value_schema.as_ref())
+                .await?;
         Ok(Cow::Owned(reader.encode(&self.records, key, value)?))
     }
 }

@@ -15,8 +15,9 @@ use crate::error::usage_error;
 
 /// How often the ids of `--drive` are read, and how soon that command is restarted.
 const DRIVE_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of copies of `--drive` that run side by side. The usual script sends one request at a time. The program would then never
-/// have two records in a batch, and a mistake with a batch that fails only in part could not show.
+/// The number of copies of `--drive` that run side by side. The usual script sends one request at a
+/// time. The program would then never have two records in a batch, and a mistake with a batch that
+/// fails only in part could not show.
 const DRIVE_COPIES: usize = 6;
 
 pub(super) enum Input {
@@ -54,7 +55,8 @@ impl Input {
     /// The fed partitions from which the program has not fetched since its last start.
     pub(super) fn unread_partitions(&self, traffic: &ClientTraffic) -> Vec<String> {
         let partitions = self.feed().into_iter().flat_map(Feed::partitions);
-        let unread = partitions.filter(|partition| !traffic.positions.contains_key(&partition.name));
+        let unread =
+            partitions.filter(|partition| !traffic.positions.contains_key(&partition.name));
         unread.map(|partition| format!("{}-{}", partition.name.0, partition.name.1)).collect()
     }
 
@@ -65,7 +67,9 @@ impl Input {
         log: &Output,
     ) -> anyhow::Result<Infallible> {
         match self {
-            Self::Feed(feed) => feed.wait_for_writers().await.context("cannot write the lines of --feed")?,
+            Self::Feed(feed) => {
+                feed.wait_for_writers().await.context("cannot write the lines of --feed")?
+            }
             Self::Drive(driver) => driver.run(environment, log).await.context("--drive failed")?,
             Self::None => {}
         }
@@ -73,7 +77,8 @@ impl Input {
     }
 }
 
-/// Runs the command of `--drive`, and collects the ids of the requests that the program has accepted.
+/// Runs the command of `--drive`, and collects the ids of the requests that the program has
+/// accepted.
 pub(super) struct RequestDriver {
     script: String,
     pub(super) ids: Mutex<Vec<String>>,
@@ -101,7 +106,10 @@ impl RequestDriver {
     async fn run(&self, environment: &Environment, log: &Output) -> anyhow::Result<()> {
         let start_copy = || {
             let output = Output::captured();
-            anyhow::Ok((ChildProcess::spawn(environment.shell(&self.script), &output, log)?, output))
+            anyhow::Ok((
+                ChildProcess::spawn(environment.shell(&self.script), &output, log)?,
+                output,
+            ))
         };
         let mut copies = (0..DRIVE_COPIES).map(|_| start_copy()).collect::<Result<Vec<_>, _>>()?;
         loop {

@@ -1,7 +1,7 @@
 //! [`JunitReport`]: the content of `--junit`, in the XML format that CI systems display.
 //!
-//! Each service is a test suite, and each fault is a test case. An undecided run is an error, so that a report is green only if the check has
-//! passed.
+//! Each service is a test suite, and each fault is a test case. An undecided run is an error, so
+//! that a report is green only if the check has passed.
 
 use std::fmt::{self, Display, Formatter};
 
@@ -25,7 +25,10 @@ struct TestCase<'a> {
 
 impl Display for JunitReport<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        writeln!(f, "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"milena check\">")?;
+        writeln!(
+            f,
+            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"milena check\">"
+        )?;
         for check in self.0 {
             let (name, cases) =
                 (Escaped(check.service.as_deref().unwrap_or("milena check")), test_cases(check));
@@ -48,7 +51,10 @@ impl Display for JunitReport<'_> {
                 let (message, details) = (Escaped(&case.message), Escaped(&case.details));
                 let output = match case.element {
                     Some(element) => {
-                        writeln!(f, r#"      <{element} message="{message}">{details}</{element}>"#)?;
+                        writeln!(
+                            f,
+                            r#"      <{element} message="{message}">{details}</{element}>"#
+                        )?;
                         case.output
                     }
                     None => &case.details,
@@ -89,8 +95,12 @@ fn test_cases(check: &CheckReport) -> Vec<TestCase<'_>> {
         reference.details.insert_str(0, &check.warning_lines());
     }
     let mut add = |names: &[&'static str], element, message: String| {
-        let case =
-            |name| TestCase { name, element: Some(element), message: message.clone(), ..TestCase::default() };
+        let case = |name| TestCase {
+            name,
+            element: Some(element),
+            message: message.clone(),
+            ..TestCase::default()
+        };
         cases.extend(names.iter().copied().map(case));
     };
     add(&check.unfinished, "error", "The check ended before this run.".to_owned());

@@ -1,11 +1,13 @@
-//! `milena check`: runs a program without faults to learn its result, and requires the same result from a run with each fault.
+//! `milena check`: runs a program without faults to learn its result, and requires the same result
+//! from a run with each fault.
 //!
-//! This crate is a part of the `milena` command, and its Rust API is not stable. The command gives a [`Check`] the options, a
-//! [`FeedReader`] for the input and a [`Printer`], and gets a verdict.
+//! This crate is a part of the `milena` command, and its Rust API is not stable. The command gives
+//! a [`Check`] the options, a [`FeedReader`] for the input and a [`Printer`], and gets a verdict.
 //!
-//! Start with `Checker`, which makes the runs for each verdict. A run has its own cluster, a supervisor for the program, and at most one
-//! fault, so a difference always has one cause and one command that repeats it. This code only acts and observes. What is right, when a
-//! run is over and what fails is decided by the pure code in `rules`, and `wording` has the sentences for it.
+//! Start with `Checker`, which makes the runs for each verdict. A run has its own cluster, a
+//! supervisor for the program, and at most one fault, so a difference always has one cause and one
+//! command that repeats it. This code only acts and observes. What is right, when a run is over and
+//! what fails is decided by the pure code in `rules`, and `wording` has the sentences for it.
 #![forbid(unsafe_code)]
 
 mod args;

@@ -8,7 +8,8 @@ use super::secrets::Secrets;
 
 /// The name of the runs without faults in a report.
 pub(super) const REFERENCE: &str = "reference";
-/// A seed does not repeat the program's timing. With ten attempts, a mistake that shows in one run of five is found nine times in ten.
+/// A seed does not repeat the program's timing. With ten attempts, a mistake that shows in one run
+/// of five is found nine times in ten.
 const REPEAT_ATTEMPTS: u8 = 10;
 
 #[derive(Debug, Default)]
@@ -30,8 +31,8 @@ pub(super) struct RunOutcome {
 }
 
 impl RunOutcome {
-    /// Keeps the worse of two runs with the same fault. A pass counts the stops of all runs, but any other verdict lists only those of
-    /// its own run, because they explain it.
+    /// Keeps the worse of two runs with the same fault. A pass counts the stops of all runs, but
+    /// any other verdict lists only those of its own run, because they explain it.
     pub(super) fn merge(&mut self, mut later: Self) {
         if later.judgement.verdict >= self.judgement.verdict {
             if later.judgement.verdict == CheckVerdict::Passed {
@@ -52,8 +53,9 @@ pub(super) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Returns the line for a shell, with this seed, only this fault, and without the options that would overwrite its evidence.
-    /// It has no `--fail-fast` either, so that it also looks for the step at which a dependency does the damage.
+    /// Returns the line for a shell, with this seed, only this fault, and without the options that
+    /// would overwrite its evidence. It has no `--fail-fast` either, so that it also looks for the
+    /// step at which a dependency does the damage.
     pub(super) fn repeat(&self, fault: Option<&str>, seed: u64, secrets: &Secrets) -> String {
         const REPLACED: [&str; 7] =
             ["--attempts", "--scenario", "--seed", "--json", "--html", "--junit", "--logs"];
@@ -70,7 +72,9 @@ impl CommandLine {
             }
         }
         if let Some(name) = fault {
-            kept.extend(["--attempts", &REPEAT_ATTEMPTS.to_string(), "--scenario", name].map(str::to_owned));
+            kept.extend(
+                ["--attempts", &REPEAT_ATTEMPTS.to_string(), "--scenario", name].map(str::to_owned),
+            );
         }
         kept.extend(["--seed".to_owned(), seed.to_string()]);
         kept.extend(self.unnamed_service.clone());
@@ -91,9 +95,12 @@ mod tests {
 
     #[test]
     fn check_16_repeat_command_replaces_only_options_of_the_check() {
-        let words = "milena|check|--seed=1|--fail-fast|--scenario|outage|--observe|echo 'a'|--|run|--seed|2";
-        let line =
-            CommandLine { words: words.split('|').map(str::to_owned).collect(), unnamed_service: None };
+        let words = "milena|check|--seed=1|--fail-fast|--scenario|outage|--observe|echo \
+            'a'|--|run|--seed|2";
+        let line = CommandLine {
+            words: words.split('|').map(str::to_owned).collect(),
+            unnamed_service: None,
+        };
         assert_eq!(
             line.repeat(Some("deploy"), 7, &Secrets::default()),
             r"milena check --observe 'echo '\''a'\''' --attempts 10 --scenario deploy --seed 7 -- run --seed 2"

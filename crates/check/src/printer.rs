@@ -2,7 +2,8 @@
 
 use std::fmt::Debug;
 
-/// The terminal of the command. The text contains records and output of the program, so the printer must escape control characters.
+/// The terminal of the command. The text contains records and output of the program, so the printer
+/// must escape control characters.
 pub trait Printer: Debug + Sync {
     /// Prints a part of the report to standard output.
     ///

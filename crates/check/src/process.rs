@@ -14,7 +14,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::rules::result::to_text;
-use crate::os::{ExitGuard, kill_process_group, shell_command, start_process_group, terminate_process_group};
+use crate::os::{
+    ExitGuard, kill_process_group, shell_command, start_process_group, terminate_process_group,
+};
 use crate::printer::Printer;
 
 const TAIL_BYTES: usize = 4_096;
@@ -82,7 +84,8 @@ pub(super) struct CommandFailure {
 }
 
 impl CommandFailure {
-    /// Whether the shell could not find or execute a command. No state of the program can cure that.
+    /// Whether the shell could not find or execute a command. No state of the program can cure
+    /// that.
     pub(super) fn is_unknown_command(&self) -> bool {
         // 9009 is the code of cmd.exe.
         matches!(self.status.code(), Some(126 | 127 | 9009))
@@ -93,19 +96,25 @@ impl CommandFailure {
 #[derive(Debug, Default)]
 pub(super) struct CommandOutput {
     pub(super) lines: Vec<String>,
-    /// The end of its standard error. A pipeline succeeds if its last command does, so this can be the only sign of a failure.
+    /// The end of its standard error. A pipeline succeeds if its last command does, so this can be
+    /// the only sign of a failure.
     pub(super) errors: String,
 }
 
 /// Runs a command to its end.
 ///
 /// # Errors
-/// [`CommandFailure`]; or the command did not start, did not end within `timeout`, or printed too much.
-pub(super) async fn run_to_end(command: Command, timeout: Duration) -> anyhow::Result<CommandOutput> {
+/// [`CommandFailure`]; or the command did not start, did not end within `timeout`, or printed too
+/// much.
+pub(super) async fn run_to_end(
+    command: Command,
+    timeout: Duration,
+) -> anyhow::Result<CommandOutput> {
     let (output, errors) = (Output::captured(), Output::tail_only(None));
     let mut child = ChildProcess::spawn(command, &output, &errors)?;
     wait_until(timeout, || child.has_ended()).await;
-    let status = child.exit_status().with_context(|| format!("it did not end within {timeout:?}"))?;
+    let status =
+        child.exit_status().with_context(|| format!("it did not end within {timeout:?}"))?;
     ensure!(status.success(), CommandFailure { status, errors: errors.tail() });
     output.append(b"\n");
     Ok(CommandOutput { lines: output.take_lines()?, errors: errors.tail() })
@@ -121,7 +130,11 @@ pub(super) struct ChildProcess {
 }
 
 impl ChildProcess {
-    pub(super) fn spawn(mut command: Command, stdout: &Output, stderr: &Output) -> io::Result<Self> {
+    pub(super) fn spawn(
+        mut command: Command,
+        stdout: &Output,
+        stderr: &Output,
+    ) -> io::Result<Self> {
         let ((out_pipe, out), (error_pipe, error)) = (io::pipe()?, io::pipe()?);
         let readers = [stdout.collect(out_pipe)?, stderr.collect(error_pipe)?];
         start_process_group(command.stdin(Stdio::null()).stdout(out).stderr(error));
@@ -129,9 +142,11 @@ impl ChildProcess {
         Ok(Self { _guard: ExitGuard::for_process_group(&child), child, readers })
     }
 
-    /// Whether all its processes have ended. A wrapper such as `sh -c` can end before its children do.
+    /// Whether all its processes have ended. A wrapper such as `sh -c` can end before its children
+    /// do.
     pub(super) fn has_ended(&mut self) -> bool {
-        self.readers.iter().all(JoinHandle::is_finished) && matches!(self.child.try_wait(), Ok(Some(_)))
+        self.readers.iter().all(JoinHandle::is_finished)
+            && matches!(self.child.try_wait(), Ok(Some(_)))
     }
 
     /// The exit status, once the first process has failed or all have ended.
@@ -142,7 +157,8 @@ impl ChildProcess {
 
     /// Sends SIGTERM, and kills the processes after `grace`. Returns false if that was needed.
     ///
-    /// In `service 2>&1 | tee log`, the output closes while the service is still shutting down. So it also waits while `is_alive`.
+    /// In `service 2>&1 | tee log`, the output closes while the service is still shutting down. So
+    /// it also waits while `is_alive`.
     pub(super) async fn terminate(mut self, grace: Duration, is_alive: impl Fn() -> bool) -> bool {
         terminate_process_group(&mut self.child);
         wait_until(grace, || self.has_ended() && !is_alive()).await;
@@ -204,7 +220,8 @@ impl Output {
         tail.join("\n")
     }
 
-    /// Keeps the present tail, so that later output cannot push it out. Call this while no process is printing.
+    /// Keeps the present tail, so that later output cannot push it out. Call this while no process
+    /// is printing.
     pub(super) fn preserve_tail(&self) {
         let tail = self.tail();
         let state = &mut *self.state.lock();

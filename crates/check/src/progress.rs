@@ -11,10 +11,12 @@ use tokio::time::{Instant, sleep_until};
 use super::secrets::Secrets;
 use crate::printer::Printer;
 
-/// The longest silence without a terminal. CI systems end a job that prints nothing for some minutes.
+/// The longest silence without a terminal. CI systems end a job that prints nothing for some
+/// minutes.
 const MAX_SILENCE: Duration = Duration::from_secs(30);
 
-/// Something that may be wrong with the set-up, although the check cannot be sure yet. Each is told once.
+/// Something that may be wrong with the set-up, although the check cannot be sure yet. Each is told
+/// once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Notice {
     NotAtWork,
@@ -36,7 +38,13 @@ impl Progress {
         let style = ProgressStyle::with_template("{spinner} {elapsed}{prefix}; {wide_msg}")?;
         let bar = ProgressBar::new_spinner().with_style(style);
         bar.enable_steady_tick(Duration::from_millis(200));
-        Ok(Self { bar, printer, secrets, printed_at: Instant::now().into(), told: Mutex::default() })
+        Ok(Self {
+            bar,
+            printer,
+            secrets,
+            printed_at: Instant::now().into(),
+            told: Mutex::default(),
+        })
     }
 
     pub(super) fn has_terminal(&self) -> bool {
@@ -71,7 +79,8 @@ impl Progress {
         }
     }
 
-    /// Without a terminal, prints the state of the check whenever nothing else has been printed for a while.
+    /// Without a terminal, prints the state of the check whenever nothing else has been printed for
+    /// a while.
     pub(super) async fn break_silence(&self) -> Infallible {
         while !self.has_terminal() {
             let printed_at = *self.printed_at.lock();

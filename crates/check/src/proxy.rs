@@ -1,9 +1,11 @@
 //! [`Proxy`]: stands between the program and one of its dependencies, and forwards any protocol.
 //!
-//! It forwards bytes and counts [steps](super::rules::steps). A fault can [`intercept`](Proxy::intercept) the steps, and then decides about
-//! each one. A connection has one buffer for each direction, and reads no more until that is written.
+//! It forwards bytes and counts [steps](super::rules::steps). A fault can
+//! [`intercept`](Proxy::intercept) the steps, and then decides about each one. A connection has one
+//! buffer for each direction, and reads no more until that is written.
 //!
-//! The only protocol that it speaks is plain HTTP/1, in which it can [answer with an error](Proxy::answer_errors_during).
+//! The only protocol that it speaks is plain HTTP/1, in which it can [answer with an
+//! error](Proxy::answer_errors_during).
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,7 +28,8 @@ use crate::args::dependency::Dependency;
 const BUFFER_BYTES: usize = 16 * 1024;
 /// Further connections wait in the listener's backlog, which has the same size.
 const MAX_CONNECTIONS: u16 = 1_024;
-/// A port stays in use for a moment after its listener is dropped, if a child process is being started just then.
+/// A port stays in use for a moment after its listener is dropped, if a child process is being
+/// started just then.
 const BIND_ATTEMPTS: u32 = 100;
 const BIND_INTERVAL: Duration = Duration::from_millis(20);
 const FAILURE_INTERVAL: Duration = Duration::from_millis(200);
@@ -90,7 +93,8 @@ impl Proxy {
         &self.shared.dependency
     }
 
-    /// The dependency with the proxy's port, and the `host` at which the program reaches this machine.
+    /// The dependency with the proxy's port, and the `host` at which the program reaches this
+    /// machine.
     pub(super) fn substitute(&self, host: &str) -> Dependency {
         Dependency { host: host.to_owned(), port: self.address.port(), ..self.dependency().clone() }
     }
@@ -106,9 +110,13 @@ impl Proxy {
     }
 
     /// Resets all connections, and refuses new ones until `outage` has ended.
-    pub(super) async fn refuse_during<T>(&self, outage: impl Future<Output = T>) -> anyhow::Result<T> {
+    pub(super) async fn refuse_during<T>(
+        &self,
+        outage: impl Future<Output = T>,
+    ) -> anyhow::Result<T> {
         self.server.lock().await.shutdown().await;
-        // A socket that is bound but does not listen refuses connections, and keeps the system from giving the port to another program.
+        // A socket that is bound but does not listen refuses connections, and keeps the system from
+        // giving the port to another program.
         let context = || format!("the proxy has lost its address {}", self.address);
         let socket = bind(self.address).await.with_context(context)?;
         let output = outage.await;
@@ -116,7 +124,8 @@ impl Proxy {
         Ok(output)
     }
 
-    /// Answers each HTTP/1 request with the status 503 until `outage` has ended. The dependency sees none of them.
+    /// Answers each HTTP/1 request with the status 503 until `outage` has ended. The dependency
+    /// sees none of them.
     pub(super) async fn answer_errors_during<T>(&self, outage: impl Future<Output = T>) -> T {
         self.shared.answers_errors.store(true, Ordering::Relaxed);
         let output = outage.await;
@@ -131,10 +140,12 @@ impl Proxy {
     }
 }
 
-/// Returns when a connection has failed outside of a fault. The run then says nothing about the program.
+/// Returns when a connection has failed outside of a fault. The run then says nothing about the
+/// program.
 pub(super) async fn wait_for_failure(proxies: &[Proxy]) -> anyhow::Error {
     loop {
-        if let Some(failure) = proxies.iter().find_map(|proxy| proxy.shared.failure.lock().clone()) {
+        if let Some(failure) = proxies.iter().find_map(|proxy| proxy.shared.failure.lock().clone())
+        {
             return anyhow!(failure);
         }
         sleep(FAILURE_INTERVAL).await;
@@ -166,7 +177,9 @@ impl ProxyState {
                 Some(_) = connections.join_next() => continue,
             };
             match accepted {
-                Ok((client, _)) => _ = connections.spawn(Arc::clone(&self).connect(ProxySocket::new(client))),
+                Ok((client, _)) => {
+                    _ = connections.spawn(Arc::clone(&self).connect(ProxySocket::new(client)))
+                }
                 Err(error)
                     if matches!(
                         error.kind(),
@@ -189,13 +202,17 @@ impl ProxyState {
             Err(error) => {
                 let address = self.dependency.address();
                 *self.failure.lock() = Some(format!(
-                    "cannot connect to the dependency {name} at {address}: {error}. It must run during the whole check"
+                    "cannot connect to the dependency {name} at {address}: {error}. It must run \
+                     during the whole check"
                 ));
                 return;
             }
         };
-        let connection =
-            ProxyConnection { proxy: &self, turn: Mutex::default(), gate: watch::Sender::new(Gate::Open) };
+        let connection = ProxyConnection {
+            proxy: &self,
+            turn: Mutex::default(),
+            gate: watch::Sender::new(Gate::Open),
+        };
         let ((from_client, to_client), (from_server, to_server)) =
             (client.stream.split(), server.stream.split());
         let forwarding = async {
@@ -209,7 +226,8 @@ impl ProxyState {
             () = wait_for_gate(&connection.gate, |gate| matches!(gate, Gate::Closed | Gate::AnswersError)) => false,
             forwarded = forwarding => forwarded.is_ok(),
         };
-        (client.has_ended_in_order, server.has_ended_in_order) = (has_ended_in_order, has_ended_in_order);
+        (client.has_ended_in_order, server.has_ended_in_order) =
+            (has_ended_in_order, has_ended_in_order);
 
         let answers_error = *connection.gate.borrow() == Gate::AnswersError;
         if answers_error {
@@ -234,7 +252,8 @@ impl ProxySocket {
         Self { stream, has_ended_in_order: false }
     }
 
-    /// Reads the rest of the request too. Closing a socket with unread bytes resets it, and the client could then lose the response.
+    /// Reads the rest of the request too. Closing a socket with unread bytes resets it, and the
+    /// client could then lose the response.
     async fn answer_error(&mut self) -> io::Result<()> {
         self.stream.write_all(ERROR_RESPONSE).await?;
         self.stream.shutdown().await?;
@@ -281,22 +300,34 @@ struct ProxyConnection<'a> {
 }
 
 impl ProxyConnection<'_> {
-    async fn forward_requests(&self, mut client: ReadHalf<'_>, mut server: WriteHalf<'_>) -> io::Result<()> {
+    async fn forward_requests(
+        &self,
+        mut client: ReadHalf<'_>,
+        mut server: WriteHalf<'_>,
+    ) -> io::Result<()> {
         let mut buffer = vec![0; BUFFER_BYTES];
         while let length @ 1.. = client.read(&mut buffer).await? {
             let interceptor = self.proxy.interceptor.lock().clone();
             let begins_step = *self.turn.lock() == Turn::Answered;
             if begins_step && let Some(interceptor) = interceptor {
                 set_gate(&self.gate, Gate::HoldsRequest);
-                // If the receiver is gone, the step is dropped here or with the last sender, which opens the gate.
+                // If the receiver is gone, the step is dropped here or with the last sender, which
+                // opens the gate.
                 drop(interceptor.send(HeldStep { gate: self.gate.clone() }).await);
                 drop(interceptor);
-                wait_for_gate(&self.gate, |gate| !matches!(gate, Gate::HoldsRequest | Gate::Closed)).await;
+                wait_for_gate(&self.gate, |gate| {
+                    !matches!(gate, Gate::HoldsRequest | Gate::Closed)
+                })
+                .await;
             }
 
-            let protocol =
-                if begins_step { WireProtocol::of_step(&buffer[..length]) } else { WireProtocol::Other };
-            if protocol == WireProtocol::Http1 && self.proxy.answers_errors.load(Ordering::Relaxed) {
+            let protocol = if begins_step {
+                WireProtocol::of_step(&buffer[..length])
+            } else {
+                WireProtocol::Other
+            };
+            if protocol == WireProtocol::Http1 && self.proxy.answers_errors.load(Ordering::Relaxed)
+            {
                 set_gate(&self.gate, Gate::AnswersError);
                 return std::future::pending().await;
             }
@@ -311,8 +342,13 @@ impl ProxyConnection<'_> {
         server.shutdown().await
     }
 
-    /// The end of the connection also counts as a response, because it is the only one that a logout gets.
-    async fn forward_responses(&self, mut server: ReadHalf<'_>, mut client: WriteHalf<'_>) -> io::Result<()> {
+    /// The end of the connection also counts as a response, because it is the only one that a
+    /// logout gets.
+    async fn forward_responses(
+        &self,
+        mut server: ReadHalf<'_>,
+        mut client: WriteHalf<'_>,
+    ) -> io::Result<()> {
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
             let length = server.read(&mut buffer).await?;
@@ -332,7 +368,8 @@ impl ProxyConnection<'_> {
     fn end_step(&self) {
         if self.turn.lock().record_response() {
             let traffic = &mut *self.proxy.traffic.lock();
-            (traffic.unanswered, traffic.answered_at) = (traffic.unanswered - 1, Some(Instant::now()));
+            (traffic.unanswered, traffic.answered_at) =
+                (traffic.unanswered - 1, Some(Instant::now()));
         }
     }
 }
@@ -371,14 +408,16 @@ pub(super) struct HeldStep {
 }
 
 impl HeldStep {
-    /// Forwards the step, and waits for the response, which it holds. Returns false if the connection has broken instead.
+    /// Forwards the step, and waits for the response, which it holds. Returns false if the
+    /// connection has broken instead.
     pub(super) async fn withhold_response(&self) -> bool {
         set_gate(&self.gate, Gate::AwaitsResponse);
         wait_for_gate(&self.gate, |gate| gate != Gate::AwaitsResponse).await;
         *self.gate.borrow() == Gate::HoldsResponse
     }
 
-    /// Discards what is held, and resets the connections to both sides, so that a database releases the program's locks.
+    /// Discards what is held, and resets the connections to both sides, so that a database releases
+    /// the program's locks.
     pub(super) fn reset(self) {
         set_gate(&self.gate, Gate::Closed);
     }
@@ -492,7 +531,10 @@ mod tests {
             assert_reset(server).await;
             // macOS ignores a connection to a port that is bound but has no listener.
             if cfg!(target_os = "linux") {
-                assert_eq!(TcpStream::connect(proxy.address).await.unwrap_err().kind(), ConnectionRefused);
+                assert_eq!(
+                    TcpStream::connect(proxy.address).await.unwrap_err().kind(),
+                    ConnectionRefused
+                );
             }
         };
         proxy.refuse_during(outage).await.unwrap();

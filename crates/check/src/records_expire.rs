@@ -1,8 +1,11 @@
-//! Plays `records-expire`, in which retention overtakes the committed offsets while the program is down.
+//! Plays `records-expire`, in which retention overtakes the committed offsets while the program is
+//! down.
 //!
-//! No line of the input may expire unread, or the result would differ through no fault of the program. So the program first commits what it
-//! has been fed. While it is down, each partition gets a few filler records, which are deleted with all records before them. Its committed
-//! offset is then below the log start offset, and `auto.offset.reset` decides whether it reads the lines that have arrived since.
+//! No line of the input may expire unread, or the result would differ through no fault of the
+//! program. So the program first commits what it has been fed. While it is down, each partition
+//! gets a few filler records, which are deleted with all records before them. Its committed offset
+//! is then below the log start offset, and `auto.offset.reset` decides whether it reads the lines
+//! that have arrived since.
 
 use std::time::Duration;
 
@@ -34,15 +37,16 @@ impl Run<'_> {
 
         let log_starts = self.add_and_delete_fillers(feed).await?;
 
-        // Half of the remaining lines are there at the restart. A program that jumps to the end of the log then needs the other half, or it
-        // would have nothing to commit.
+        // Half of the remaining lines are there at the restart. A program that jumps to the end of
+        // the log then needs the other half, or it would have nothing to commit.
         feed.release_up_to((feed.released_lines() + feed.total()) as f64 / 2.0);
         wait_until(self.setup.args.timeout, || feed.written() == feed.released_lines()).await;
 
         let exits = self.supervisor.status().exits;
         self.supervisor.start();
         wait_until(self.setup.args.timeout, || {
-            self.has_valid_positions(&log_starts) || self.supervisor.status().exits >= exits + MAX_EXITS
+            self.has_valid_positions(&log_starts)
+                || self.supervisor.status().exits >= exits + MAX_EXITS
         })
         .await;
         Ok(log_starts)
@@ -64,7 +68,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Leaves out the partitions that the program has not committed to their end, and those that get no more input.
+    /// Leaves out the partitions that the program has not committed to their end, and those that
+    /// get no more input.
     async fn add_and_delete_fillers(&self, feed: &Feed) -> anyhow::Result<Vec<InputPlace>> {
         let groups = self.groups().await?;
         let offsets = current_offsets(&groups);
@@ -85,8 +90,9 @@ impl Run<'_> {
             return Ok(log_starts);
         }
 
-        let admin =
-            Admin::new(self.cluster.admin_config().set("bootstrap.servers", &self.cluster.tool_bootstrap()))?;
+        let admin = Admin::new(
+            self.cluster.admin_config().set("bootstrap.servers", &self.cluster.tool_bootstrap()),
+        )?;
         let place = |InputPlace { partition: (topic, number), offset }: &InputPlace| {
             (TopicPartition::new(topic.as_str(), *number), *offset)
         };
@@ -95,7 +101,9 @@ impl Run<'_> {
             .await?
             .all()
             .context("cannot delete records of the input")?;
-        drop(self.supervisor.record_fault("retention deletes records beyond the committed offsets"));
+        drop(
+            self.supervisor.record_fault("retention deletes records beyond the committed offsets"),
+        );
         Ok(log_starts)
     }
 }

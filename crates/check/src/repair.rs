@@ -10,15 +10,18 @@ use super::setup::Setup;
 use crate::error::usage_error;
 use crate::os::ExitGuard;
 
-/// The time in which a database notices that the program is gone, and runs a statement of `--break` that has waited for its locks.
+/// The time in which a database notices that the program is gone, and runs a statement of `--break`
+/// that has waited for its locks.
 const LATE_BREAK_TIME: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The duty to run `--repair`. If the run is cancelled, for example by Ctrl-C, dropping this runs the command, and blocks until it ends.
+/// The duty to run `--repair`. If the run is cancelled, for example by Ctrl-C, dropping this runs
+/// the command, and blocks until it ends.
 ///
-/// A run that ends early repairs only after its program has stopped. Suppose that `--break` renames a table, but waits for a lock that the
-/// program holds. Killing the command does not withdraw its statement. An immediate repair would find nothing to do, and the table would be
-/// renamed as soon as the program ends.
+/// A run that ends early repairs only after its program has stopped. Suppose that `--break` renames
+/// a table, but waits for a lock that the program holds. Killing the command does not withdraw its
+/// statement. An immediate repair would find nothing to do, and the table would be renamed as soon
+/// as the program ends.
 pub(super) struct PendingRepair<'a> {
     setup: &'a Setup,
     environment: &'a Environment,
@@ -52,7 +55,8 @@ impl<'a> PendingRepair<'a> {
         Ok(())
     }
 
-    /// A failure ends the whole check, because each later run would blame the program for a dependency that is still broken.
+    /// A failure ends the whole check, because each later run would blame the program for a
+    /// dependency that is still broken.
     pub(super) async fn run(&self) -> anyhow::Result<()> {
         let repaired = self.setup.run_script("--repair", self.script(), self.environment).await;
         *self.guard.lock() = None;
@@ -68,7 +72,8 @@ impl<'a> PendingRepair<'a> {
     /// Returns whether the command has succeeded.
     fn run_blocking(&self) -> bool {
         let output = Output::tail_only(None);
-        let Ok(mut child) = ChildProcess::spawn(self.environment.shell(self.script()), &output, &output)
+        let Ok(mut child) =
+            ChildProcess::spawn(self.environment.shell(self.script()), &output, &output)
         else {
             return false;
         };
@@ -89,7 +94,9 @@ impl Drop for PendingRepair<'_> {
 
         std::thread::sleep(LATE_BREAK_TIME);
         if !self.run_blocking() {
-            self.setup.printer.say("the dependency may still be broken: --repair failed, so run it by hand");
+            self.setup
+                .printer
+                .say("the dependency may still be broken: --repair failed, so run it by hand");
         }
     }
 }

@@ -69,7 +69,8 @@ pub(super) struct RunReport {
 }
 
 impl CheckReport {
-    /// The worst verdict of its runs. A check that has played no fault, or was interrupted, cannot pass.
+    /// The worst verdict of its runs. A check that has played no fault, or was interrupted, cannot
+    /// pass.
     pub(super) fn verdict(&self) -> CheckVerdict {
         let is_complete = self.runs.len() > 1 && self.unfinished.is_empty();
         let best = if is_complete { CheckVerdict::Passed } else { CheckVerdict::Undecided };
@@ -141,7 +142,8 @@ impl CheckReport {
             count => format!(", with {count} warnings"),
         };
         format!(
-            "Verdict: {}{warnings}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: {}.",
+            "Verdict: {}{warnings}. Faults: {} passed, {} failed, {} undecided{left_out}. Seed: \
+             {}.",
             self.verdict(),
             count(CheckVerdict::Passed),
             count(CheckVerdict::Failed),
@@ -152,7 +154,12 @@ impl CheckReport {
 }
 
 impl RunReport {
-    pub(super) fn new(outcome: RunOutcome, repeat: &str, time: Duration, secrets: &Secrets) -> Self {
+    pub(super) fn new(
+        outcome: RunOutcome,
+        repeat: &str,
+        time: Duration,
+        secrets: &Secrets,
+    ) -> Self {
         let RunOutcome { scenario, description, judgement, stops, rounds, .. } = outcome;
         let mut run = Self {
             scenario,
@@ -182,13 +189,17 @@ impl RunReport {
 
     /// `judgement` is the source of this report's facts and advice.
     fn label_lines(&self, judgement: &Judgement) -> Vec<Remark> {
-        let plain = |label, text: &String| Remark { label, text: text.clone(), shows_damage: false };
+        let plain =
+            |label, text: &String| Remark { label, text: text.clone(), shows_damage: false };
         let has_passed = self.verdict == CheckVerdict::Passed;
         let mut remarks = Vec::new();
 
         for (fact, text) in judgement.facts.iter().zip(&self.facts) {
             if let Some(label) = fact.label() {
-                remarks.push(Remark { shows_damage: fact.damage_label().is_some(), ..plain(label, text) });
+                remarks.push(Remark {
+                    shows_damage: fact.damage_label().is_some(),
+                    ..plain(label, text)
+                });
             }
         }
         for (advice, text) in judgement.advice.iter().zip(&self.advice) {
@@ -207,7 +218,10 @@ impl RunReport {
     }
 
     fn numbered_stops(&self) -> impl Iterator<Item = String> {
-        self.stops.iter().zip(1..).map(|(stop, number)| format!("{} {number}: {stop}", self.stop_label))
+        self.stops
+            .iter()
+            .zip(1..)
+            .map(|(stop, number)| format!("{} {number}: {stop}", self.stop_label))
     }
 
     pub(super) fn lines(&self) -> Vec<String> {
@@ -285,10 +299,16 @@ mod tests {
     #[test]
     fn check_29_page_shows_missing_records_once_and_labels_each_paragraph() {
         let items = Excerpt { total: 1, examples: vec!["order-0017".to_owned()] };
-        let facts =
-            vec![Fact::Missing { source: Source::Observed, items, expected: 9 }, Fact::RestartDidNotComplete];
-        let judgement =
-            Judgement { verdict: Failed, facts, advice: vec![Advice::CommitsTooEarly], shows_output: false };
+        let facts = vec![
+            Fact::Missing { source: Source::Observed, items, expected: 9 },
+            Fact::RestartDidNotComplete,
+        ];
+        let judgement = Judgement {
+            verdict: Failed,
+            facts,
+            advice: vec![Advice::CommitsTooEarly],
+            shows_output: false,
+        };
         let outcome = RunOutcome { judgement, ..RunOutcome::default() };
         let run = RunReport::new(outcome, "milena check", Duration::ZERO, &Secrets::default());
 
@@ -300,11 +320,16 @@ mod tests {
 
     #[test]
     fn check_47_warning_is_in_each_report_and_does_not_change_the_verdict() {
-        let check = CheckReport { warnings: vec!["No commits.".to_owned()], ..report(&[Passed, Passed]) };
-        assert!(check.summary().starts_with("Warning: No commits.\nVerdict: passed, with a warning."));
-        for text in
-            [check.to_html(), serde_json::to_string(&check).unwrap(), JunitReport(&[&check]).to_string()]
-        {
+        let check =
+            CheckReport { warnings: vec!["No commits.".to_owned()], ..report(&[Passed, Passed]) };
+        assert!(
+            check.summary().starts_with("Warning: No commits.\nVerdict: passed, with a warning.")
+        );
+        for text in [
+            check.to_html(),
+            serde_json::to_string(&check).unwrap(),
+            JunitReport(&[&check]).to_string(),
+        ] {
             assert!(text.contains("No commits."), "{text}");
         }
     }

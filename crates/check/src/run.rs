@@ -20,7 +20,9 @@ use super::process::{CommandOutput, Environment, Output, wait_until};
 use super::progress::{Notice, Progress};
 use super::proxy::{Proxy, wait_for_failure};
 use super::repair::PendingRepair;
-use super::rules::completion::{Commits, Completion, Ending, Patience, Sample, has_hung_until_shutdown};
+use super::rules::completion::{
+    Commits, Completion, Ending, Patience, Sample, has_hung_until_shutdown,
+};
 use super::rules::difference::Difference;
 use super::rules::expiry::ExpiryResponse;
 use super::rules::judgement::Fact;
@@ -44,7 +46,8 @@ const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(400);
 const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(4);
 /// A program that exits so often before it has done any work is not set up correctly.
 const MAX_FAILED_STARTS: u32 = 3;
-/// The same if the brokers have rejected so many of its connections, and served none. A single one may be a probe of its start script.
+/// The same if the brokers have rejected so many of its connections, and served none. A single one
+/// may be a probe of its start script.
 const MAX_REJECTIONS: u64 = 3;
 /// After this time in the first run, the user is told what the check is still waiting for.
 const NOTICE_TIME: Duration = Duration::from_secs(15);
@@ -59,7 +62,8 @@ pub(super) enum RunKind {
     Steady,
     /// The second one: the input arrives at once.
     Backlog,
-    /// A further one, to confirm a difference: the input is metered for this time, as it was in the run with the fault.
+    /// A further one, to confirm a difference: the input is metered for this time, as it was in the
+    /// run with the fault.
     Confirmation(Duration),
     /// The control run, which tests the comparison: the last tenth of each input is withheld.
     Control,
@@ -162,7 +166,8 @@ pub(super) async fn execute(
     let environment = &setup.environment(plan.kind.name(), cluster, &dir, Recipient::Scripts)?;
     let initial_lines = setup.reset(environment, plan.kind == RunKind::Steady).await?;
     cluster.start_journal();
-    let extent = if plan.kind == RunKind::Control { Extent::WithoutLastTenth } else { Extent::Whole };
+    let extent =
+        if plan.kind == RunKind::Control { Extent::WithoutLastTenth } else { Extent::Whole };
     let input = &setup.input(cluster, extent).await?;
     let preparation_time = started_at.elapsed();
 
@@ -202,11 +207,16 @@ impl Run<'_> {
 
     async fn perform(&self, initial_lines: Vec<String>) -> anyhow::Result<FinishedRun> {
         let registry = self.setup.schema_registry(self.cluster)?;
-        let mut collector =
-            Collector::new(registry.as_ref(), initial_lines.clone(), &self.criteria.guarantee.ignored_topics);
+        let mut collector = Collector::new(
+            registry.as_ref(),
+            initial_lines.clone(),
+            &self.criteria.guarantee.ignored_topics,
+        );
         let mut run = FinishedRun { initial_lines, ..FinishedRun::default() };
         match self.plan.kind {
-            RunKind::Fault(fault) => self.perform_with_fault(fault, &mut collector, &mut run).await?,
+            RunKind::Fault(fault) => {
+                self.perform_with_fault(fault, &mut collector, &mut run).await?
+            }
             RunKind::Steps => {
                 self.show("counting the steps at the dependencies");
                 run.profile.steps = self.count_steps().await?;
@@ -229,7 +239,8 @@ impl Run<'_> {
 
     fn history(&self, run: &FinishedRun) -> RunHistory {
         let (mut faults, mut stop_numbers) = (Vec::new(), 1..=run.stops.len());
-        for span in run.report.timeline.faults.iter().filter(|span| span.description != FINAL_STOP) {
+        for span in run.report.timeline.faults.iter().filter(|span| span.description != FINAL_STOP)
+        {
             let end = match self.supervisor.process_end(&span.description) {
                 Some(ProcessEnd::Stop(_)) => Some(ProcessEnd::Stop(stop_numbers.next())),
                 other => other,
@@ -241,7 +252,9 @@ impl Run<'_> {
                 end,
             });
         }
-        let Some(feed) = self.input.feed() else { return RunHistory { faults, ..RunHistory::default() } };
+        let Some(feed) = self.input.feed() else {
+            return RunHistory { faults, ..RunHistory::default() };
+        };
         let mut reads = self.cluster.read_history();
         reads.retain(|(topic, _), _| feed.has_topic(topic));
         RunHistory { places: feed.places(), reads, faults }
@@ -265,13 +278,18 @@ impl Run<'_> {
         self.start_program().await?;
         self.show("running without faults");
         let before = self.cluster.traffic().requests;
-        let written_before_feed =
-            if self.input.feed().is_some() { self.count_written_records().await? } else { BTreeMap::new() };
+        let written_before_feed = if self.input.feed().is_some() {
+            self.count_written_records().await?
+        } else {
+            BTreeMap::new()
+        };
         let mut has_group = self.groups().await?.iter().any(|group| !group.members.is_empty());
         let feeding = async {
             match (self.input, self.plan.kind) {
                 (Input::Feed(feed), RunKind::Steady) => self.feed_steadily(feed).await,
-                (Input::Feed(_), RunKind::Confirmation(time)) => self.with_metered_input(sleep(time)).await,
+                (Input::Feed(_), RunKind::Confirmation(time)) => {
+                    self.with_metered_input(sleep(time)).await
+                }
                 (Input::Feed(feed), _) => feed.write_as_backlog().await,
                 (Input::Drive(driver), _) => {
                     sleep(STEADY_TIME).await;
@@ -286,12 +304,18 @@ impl Run<'_> {
         has_group |= groups.iter().any(|group| !group.members.is_empty());
         // A commit at the start or at the shutdown is none that a fault could wait for.
         let ClientTraffic {
-            requests, awaits_acknowledgements, written_topics, topics_without_acks_all, ..
+            requests,
+            awaits_acknowledgements,
+            written_topics,
+            topics_without_acks_all,
+            ..
         } = self.cluster.traffic();
         let streams = self.streams_applications().await?;
         let written = self.count_written_records().await?;
-        // A fault would wait in vain for a write that the program makes only at its start, before it has any input.
-        let is_written_only_at_start = |topic: &str| written_before_feed.get(topic) == written.get(topic);
+        // A fault would wait in vain for a write that the program makes only at its start, before
+        // it has any input.
+        let is_written_only_at_start =
+            |topic: &str| written_before_feed.get(topic) == written.get(topic);
         let written_topics = fault_targets(written_topics, |topic| {
             streams.is_internal_topic(topic) || is_written_only_at_start(topic)
         });
@@ -323,7 +347,8 @@ impl Run<'_> {
         let started_at = Instant::now();
         run.facts.not_played = self.with_metered_input(self.play(fault, run)).await?;
         (run.facts.fault, run.fault_time) = (Some(fault), started_at.elapsed());
-        // The last lines may cause no write at all. That leaves a doubt only if the comparison cannot see a loss in the earlier rounds.
+        // The last lines may cause no write at all. That leaves a doubt only if the comparison
+        // cannot see a loss in the earlier rounds.
         if self.is_in_tail_round.load(Ordering::Relaxed)
             && let (Some(reference), Some(feed)) = (&self.criteria.reference, self.input.feed())
             && !reference.can_hide_early_loss(feed.total())
@@ -333,8 +358,11 @@ impl Run<'_> {
         if let Input::Drive(driver) = self.input {
             let accepted = driver.accepted();
             let is_accepting = || driver.accepted() > accepted;
-            let limit =
-                if fault.allows_stopping() { self.plan.request_timeout } else { self.setup.args.timeout };
+            let limit = if fault.allows_stopping() {
+                self.plan.request_timeout
+            } else {
+                self.setup.args.timeout
+            };
             if !wait_until(limit, is_accepting).await {
                 run.facts.before_restart = Some((Ending::TimedOut, Sample::default()));
                 self.stop_and_compare(collector, run).await?;
@@ -345,12 +373,18 @@ impl Run<'_> {
             }
             driver.stop();
         }
-        let has_proven_loss =
-            self.report().await?.findings.iter().any(|finding| self.criteria.guarantee.is_broken_by(finding));
+        let has_proven_loss = self
+            .report()
+            .await?
+            .findings
+            .iter()
+            .any(|finding| self.criteria.guarantee.is_broken_by(finding));
         let patience = if has_proven_loss { Patience::UntilDone } else { self.plan.patience };
         let first_patience = match fault {
             _ if fault.allows_stopping() => Patience::UntilQuiet,
-            Fault::RecordsExpire if !self.has_valid_positions(&run.facts.log_starts) => Patience::UntilQuiet,
+            Fault::RecordsExpire if !self.has_valid_positions(&run.facts.log_starts) => {
+                Patience::UntilQuiet
+            }
             _ if self.plan.profile.flushes_at_shutdown && !matches!(fault, Fault::Cluster(_)) => {
                 Patience::UntilDone
             }
@@ -361,22 +395,30 @@ impl Run<'_> {
 
         // A restart would only stop at the same offsets.
         if !run.facts.log_starts.is_empty()
-            && ExpiryResponse::of(&run.facts.log_starts, &self.history(run), run.facts.last.is_fetched)
-                == Some(ExpiryResponse::Stopped)
+            && ExpiryResponse::of(
+                &run.facts.log_starts,
+                &self.history(run),
+                run.facts.last.is_fetched,
+            ) == Some(ExpiryResponse::Stopped)
         {
             return Ok(());
         }
 
-        // Only a restart shows whether what is missing is lost, or whether the program has merely stopped working.
+        // Only a restart shows whether what is missing is lost, or whether the program has merely
+        // stopped working.
         let RunFacts { ending, last, .. } = run.facts;
-        // A library goes on fetching for a program that hangs. If the rest of the input has no output, only the commits show that hang.
+        // A library goes on fetching for a program that hangs. If the rest of the input has no
+        // output, only the commits show that hang.
         let has_stopped_committing = ending == Ending::TimedOut
             && self.plan.profile.commits_reach_end
             && self.sample_input(&self.groups().await?).commits != Commits::AtEnd;
         let has_work_left = self.criteria.guarantee.missing(&run.difference) > 0
             || !last.is_fetched
             || has_stopped_committing;
-        if has_work_left && ending != Ending::Livelock && self.supervisor.status().phase != Phase::Finished {
+        if has_work_left
+            && ending != Ending::Livelock
+            && self.supervisor.status().phase != Phase::Finished
+        {
             run.facts.before_restart = Some((ending, last));
             self.supervisor.preserve_output();
             self.restart().await;
@@ -406,8 +448,10 @@ impl Run<'_> {
         };
         if !wait_until(timeout.min(NOTICE_TIME), is_decided).await && timeout > NOTICE_TIME {
             if is_first_run && let Some(reason) = self.explain_idleness() {
-                self.progress
-                    .notify(Notice::NotAtWork, &format!("still waiting, for up to {timeout:?}: {reason}"));
+                self.progress.notify(
+                    Notice::NotAtWork,
+                    &format!("still waiting, for up to {timeout:?}: {reason}"),
+                );
             }
             wait_until(timeout - NOTICE_TIME, is_decided).await;
         }
@@ -415,11 +459,16 @@ impl Run<'_> {
         if status.startup_time.is_some() {
             return Ok(());
         } else if status.exits >= MAX_FAILED_STARTS {
-            let rejection = self.explain_rejection().map(|text| format!(". {text}")).unwrap_or_default();
-            bail!("the program exited {MAX_FAILED_STARTS} times before it began to work{rejection}");
+            let rejection =
+                self.explain_rejection().map(|text| format!(". {text}")).unwrap_or_default();
+            bail!(
+                "the program exited {MAX_FAILED_STARTS} times before it began to work{rejection}"
+            );
         } else if !is_first_run {
             bail!(
-                "the program did not begin to work within --timeout, although it did in its first run. If the machine is overloaded, raise --timeout. Otherwise it is a rare race, in the program or in its client library"
+                "the program did not begin to work within --timeout, although it did in its first \
+                 run. If the machine is overloaded, raise --timeout. Otherwise it is a rare race, \
+                 in the program or in its client library"
             );
         }
         self.explain_idleness().map_or(Ok(()), |reason| Err(anyhow!(reason)))
@@ -430,24 +479,34 @@ impl Run<'_> {
         let (traffic, variable) = (self.cluster.traffic(), &self.setup.args.env);
         let unread = self.input.unread_partitions(&traffic);
         Some(match (self.input, self.explain_rejection()) {
-            (_, Some(rejection)) if traffic.requests.total == 0 => format!("the program cannot connect. {rejection}"),
+            (_, Some(rejection)) if traffic.requests.total == 0 => {
+                format!("the program cannot connect. {rejection}")
+            }
             (Input::Drive(_), _) => {
-                "--drive printed no id. It must print and flush one line for each accepted request".to_owned()
+                "--drive printed no id. It must print and flush one line for each accepted \
+                 request"
+                    .to_owned()
             }
             _ if traffic.requests.total == 0 && self.setup.container_engine.is_some() => format!(
-                "the program never connected. Pass the brokers into its container with `-e {variable}`, or with {{bootstrap}}. They listen on {}; if the container cannot reach that address, use --container-host",
+                "the program never connected. Pass the brokers into its container with `-e \
+                 {variable}`, or with {{bootstrap}}. They listen on {}; if the container cannot \
+                 reach that address, use --container-host",
                 self.setup.address.host
             ),
             _ if traffic.requests.total == 0 => format!(
-                "the program never connected. It gets the brokers in {variable}: see --env, --port and {{bootstrap}} in --help"
+                "the program never connected. It gets the brokers in {variable}: see --env, \
+                 --port and {{bootstrap}} in --help"
             ),
             (Input::Feed(_), _) if unread.is_empty() => return None,
             (Input::Feed(_), _) => format!(
-                "the feed did not start, because the program never fetched from {}. If it needs further topics, create them with --topic",
+                "the feed did not start, because the program never fetched from {}. If it needs \
+                 further topics, create them with --topic",
                 unread.join(", ")
             ),
             (Input::None, _) => {
-                "the program wrote nothing. Create its topics with --topic, or give it input with --feed or --drive".to_owned()
+                "the program wrote nothing. Create its topics with --topic, or give it input with \
+                 --feed or --drive"
+                    .to_owned()
             }
         })
     }
@@ -455,7 +514,10 @@ impl Run<'_> {
     /// Returns two sentences, if a broker has rejected a connection of the program.
     fn explain_rejection(&self) -> Option<String> {
         let remedy = match self.setup.args.secured {
-            true => "With --secured, it must use SASL_SSL with {ca-file}, {sasl.user} and {sasl.password}",
+            true => {
+                "With --secured, it must use SASL_SSL with {ca-file}, {sasl.user} and \
+                 {sasl.password}"
+            }
             false => "If it needs TLS and a login, add --secured",
         };
         Some(format!(
@@ -467,13 +529,17 @@ impl Run<'_> {
     /// Starts the stopped program, and returns whether it has begun to work.
     pub(super) async fn restart(&self) -> bool {
         self.supervisor.start();
-        // A consumer always fetches. Other programs may have nothing left to do, and then never show that they are ready.
+        // A consumer always fetches. Other programs may have nothing left to do, and then never
+        // show that they are ready.
         let limit = match self.input {
             Input::Feed(_) => self.setup.args.timeout,
             Input::Drive(driver) if !driver.is_stopped() => self.setup.args.timeout,
             _ => self.plan.profile.startup_time + self.plan.request_timeout,
         };
-        wait_until(limit, || matches!(self.supervisor.status().phase, Phase::Working | Phase::Finished)).await
+        wait_until(limit, || {
+            matches!(self.supervisor.status().phase, Phase::Working | Phase::Finished)
+        })
+        .await
     }
 
     async fn feed_steadily(&self, feed: &Feed) {
@@ -497,16 +563,22 @@ impl Run<'_> {
         let (started_at, exits) = (Instant::now(), self.supervisor.status().exits);
         let mut compared = (None, None);
         run.facts.ending = loop {
-            // A long wait needs no frequent samples, and reading a large result must leave the processor to the program.
-            sleep((started_at.elapsed() / 25).clamp(MIN_SAMPLE_INTERVAL, MAX_SAMPLE_INTERVAL)).await;
-            // Suppose that an old library commits with a request that Kafka 4 has removed. Here it would never commit, and so it would
-            // pass all faults that catch a wrong commit, although it does commit on its own cluster.
+            // A long wait needs no frequent samples, and reading a large result must leave the
+            // processor to the program.
+            sleep((started_at.elapsed() / 25).clamp(MIN_SAMPLE_INTERVAL, MAX_SAMPLE_INTERVAL))
+                .await;
+            // Suppose that an old library commits with a request that Kafka 4 has removed. Here it
+            // would never commit, and so it would pass all faults that catch a wrong commit,
+            // although it does commit on its own cluster.
             if let Some(reason) = self.cluster.traffic().last_unsupported_request {
                 bail!(
-                    "a broker has refused a request of the program: {reason}. The check's brokers have the versions of Kafka 4, so upgrade the client library, or set the version of Kafka in its settings"
+                    "a broker has refused a request of the program: {reason}. The check's brokers \
+                     have the versions of Kafka 4, so upgrade the client library, or set the \
+                     version of Kafka in its settings"
                 );
             }
-            // The commits are read before the result. Otherwise a result from before the last commit could look final.
+            // The commits are read before the result. Otherwise a result from before the last
+            // commit could look final.
             let (groups, has_exited) =
                 (self.groups().await?, self.supervisor.status().phase == Phase::Finished);
             let mut sample = self.sample_input(&groups);
@@ -522,7 +594,8 @@ impl Run<'_> {
                 Input::Drive(driver) => driver.is_stopped(),
                 _ => sample.commits == Commits::AtEnd,
             };
-            sample.is_unobserved = observe_error.is_some() && !self.setup.has_observed() && has_handled_input;
+            sample.is_unobserved =
+                observe_error.is_some() && !self.setup.has_observed() && has_handled_input;
             if self.input.is_exhausted() && compared.0 != Some(collector.version) {
                 let difference = self.compare(&collector.result)?;
                 let missing = |difference: Difference| {
@@ -534,13 +607,20 @@ impl Run<'_> {
             run.facts.last = sample;
             let ending = completion.update(started_at.elapsed(), sample);
             if self.plan.kind == RunKind::Steady {
-                self.notify_of_doubts(started_at.elapsed(), sample, observe_error.as_ref(), &completion);
+                self.notify_of_doubts(
+                    started_at.elapsed(),
+                    sample,
+                    observe_error.as_ref(),
+                    &completion,
+                );
             }
             let is_finished = match self.input {
                 Input::Feed(_) => false,
                 Input::Drive(_) => sample.missing == Some(0),
                 // Without a reference, there is nothing to wait for after a fault.
-                Input::None => has_exited || (sample.missing.is_none() && run.facts.fault.is_some()),
+                Input::None => {
+                    has_exited || (sample.missing.is_none() && run.facts.fault.is_some())
+                }
             };
             if is_finished {
                 break Ending::Finished;
@@ -551,7 +631,9 @@ impl Run<'_> {
             } else if let Some(missing @ 1..) = sample.missing
                 && run.facts.fault.is_some()
             {
-                self.show(&format!("waiting up to {timeout:?} for {missing} missing records or lines"));
+                self.show(&format!(
+                    "waiting up to {timeout:?} for {missing} missing records or lines"
+                ));
             }
         };
         run.facts.keeps_exiting = self.supervisor.status().exits > exits;
@@ -559,8 +641,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Takes the lines of `--observe`. If it has only printed an error although the program is at work, the user is told early.
-    fn collect_observed(&self, observed: CommandOutput, collector: &mut Collector, elapsed: Duration) {
+    /// Takes the lines of `--observe`. If it has only printed an error although the program is at
+    /// work, the user is told early.
+    fn collect_observed(
+        &self,
+        observed: CommandOutput,
+        collector: &mut Collector,
+        elapsed: Duration,
+    ) {
         let has_only_errors = observed.lines.is_empty() && !observed.errors.is_empty();
         if has_only_errors && self.plan.kind == RunKind::Steady && elapsed >= NOTICE_TIME {
             let text = format!("so far, --observe prints only an error: {}", observed.errors);
@@ -569,7 +657,8 @@ impl Run<'_> {
         collector.set_lines(observed.lines);
     }
 
-    /// Tells the user early what looks wrong in the first run. A slow or patient program looks the same, so the run goes on.
+    /// Tells the user early what looks wrong in the first run. A slow or patient program looks the
+    /// same, so the run goes on.
     fn notify_of_doubts(
         &self,
         elapsed: Duration,
@@ -581,16 +670,21 @@ impl Run<'_> {
         let (committed, committed_at) = completion.last_commit();
         if let Some(error) = observe_error.filter(|_| !self.setup.has_observed()) {
             if is_late || (committed > 0 && elapsed >= NOTICE_TIME / 3) {
-                self.progress
-                    .notify(Notice::ObserveFails, &format!("so far, {}", self.setup.printer.describe(error)));
+                self.progress.notify(
+                    Notice::ObserveFails,
+                    &format!("so far, {}", self.setup.printer.describe(error)),
+                );
             }
         } else if is_late && sample.result_version == 0 {
             let hint = self.explain_rejection().unwrap_or_else(|| {
-                "If it writes to a database, it needs --observe and --reset; if its output topic must exist, --topic".to_owned()
+                "If it writes to a database, it needs --observe and --reset; if its output topic \
+                 must exist, --topic"
+                    .to_owned()
             });
             let timeout = self.setup.args.timeout;
             let text = format!(
-                "the program has no new result yet, and the check waits up to {timeout:?} for one. {hint}"
+                "the program has no new result yet, and the check waits up to {timeout:?} for \
+                 one. {hint}"
             );
             self.progress.notify(Notice::NoResult, &text);
         }
@@ -606,19 +700,26 @@ impl Run<'_> {
     /// Returns the program's groups. Those of the shell commands are left out.
     pub(super) async fn groups(&self) -> anyhow::Result<Vec<GroupStatus>> {
         let mut groups = Vec::new();
-        for id in self.cluster.groups().await?.iter().filter(|id| self.cluster.is_group_of_clients(id)) {
+        for id in
+            self.cluster.groups().await?.iter().filter(|id| self.cluster.is_group_of_clients(id))
+        {
             groups.push(self.cluster.group(id).await?);
         }
         Ok(groups)
     }
 
     async fn streams_applications(&self) -> anyhow::Result<StreamsApplications> {
-        Ok(StreamsApplications::detect(self.cluster.groups().await?, &self.cluster.traffic().client_ids))
+        Ok(StreamsApplications::detect(
+            self.cluster.groups().await?,
+            &self.cluster.traffic().client_ids,
+        ))
     }
 
     /// Returns how far the program is with its input.
     pub(super) fn sample_input(&self, groups: &[GroupStatus]) -> Sample {
-        let Some(feed) = self.input.feed() else { return Sample { is_fetched: true, ..Sample::default() } };
+        let Some(feed) = self.input.feed() else {
+            return Sample { is_fetched: true, ..Sample::default() };
+        };
         let (traffic, offsets) = (self.cluster.traffic(), current_offsets(groups));
         let mut sample = Sample { fed: feed.written(), ..Sample::default() };
         let is_written = sample.fed == feed.total();
@@ -632,7 +733,8 @@ impl Run<'_> {
                 (committed_offset(&offsets, &partition.name).unwrap_or(0), partition.end_offset());
             sample.fetched += position.min(end);
             sample.committed += committed.min(end);
-            sample.rereads = sample.rereads.max(traffic.rereads.get(&partition.name).copied().unwrap_or(0));
+            sample.rereads =
+                sample.rereads.max(traffic.rereads.get(&partition.name).copied().unwrap_or(0));
             sample.is_fetched &= position.max(committed) >= end;
             is_committed &= committed >= end;
             uncommitted += u64::try_from(end - committed).unwrap_or(0);
@@ -648,14 +750,18 @@ impl Run<'_> {
     /// `None` if nothing is expected.
     fn compare(&self, result: &RunResult) -> anyhow::Result<Option<Difference>> {
         match self.input {
-            Input::Drive(driver) => {
-                Difference::of_ids(&driver.ids.lock(), result).map(Some).map_err(|reason| anyhow!(reason))
-            }
+            Input::Drive(driver) => Difference::of_ids(&driver.ids.lock(), result)
+                .map(Some)
+                .map_err(|reason| anyhow!(reason)),
             _ => Ok(self.criteria.reference.as_ref().map(|reference| reference.compare(result))),
         }
     }
 
-    async fn stop_and_compare(&self, collector: &mut Collector, run: &mut FinishedRun) -> anyhow::Result<()> {
+    async fn stop_and_compare(
+        &self,
+        collector: &mut Collector,
+        run: &mut FinishedRun,
+    ) -> anyhow::Result<()> {
         if !HAS_SIGTERM {
             // The report must not blame the program for clients that it had no chance to close.
             self.supervisor.begin_downtime(FINAL_STOP);
@@ -665,11 +771,14 @@ impl Run<'_> {
         run.report = self.report().await?;
         self.supervisor.expire_sessions().await?;
         self.supervisor.begin_downtime(FINAL_STOP);
-        collector.read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?).await?;
+        collector
+            .read_topics(self.cluster, &self.setup.args, &self.streams_applications().await?)
+            .await?;
 
         let observed = self.setup.observe(self.environment).await?;
         if !observed.errors.is_empty() {
-            self.supervisor.add_to_output(&format!("--observe printed an error: {}", observed.errors));
+            self.supervisor
+                .add_to_output(&format!("--observe printed an error: {}", observed.errors));
         }
         collector.set_lines(observed.lines);
         run.difference = self.compare(&collector.result)?.unwrap_or_default();
@@ -688,16 +797,22 @@ impl Run<'_> {
     }
 }
 
-/// The offsets of the groups that the program commits to now. It may have left others behind, if it uses a new group for each start.
+/// The offsets of the groups that the program commits to now. It may have left others behind, if it
+/// uses a new group for each start.
 pub(super) fn current_offsets(groups: &[GroupStatus]) -> Vec<&GroupOffset> {
     let has_members = groups.iter().any(|group| !group.members.is_empty());
     let current = groups.iter().filter(|group| !(has_members && group.members.is_empty()));
-    let committing = current.filter(|group| group.offsets.iter().any(|offset| offset.committed.is_some()));
+    let committing =
+        current.filter(|group| group.offsets.iter().any(|offset| offset.committed.is_some()));
     committing.flat_map(|group| &group.offsets).collect()
 }
 
 /// The offset up to which all groups that read a partition have committed it.
-pub(super) fn committed_offset(offsets: &[&GroupOffset], (topic, partition): &(String, i32)) -> Option<i64> {
-    let own = offsets.iter().filter(|offset| offset.topic == *topic && offset.partition == *partition);
+pub(super) fn committed_offset(
+    offsets: &[&GroupOffset],
+    (topic, partition): &(String, i32),
+) -> Option<i64> {
+    let own =
+        offsets.iter().filter(|offset| offset.topic == *topic && offset.partition == *partition);
     own.map(|offset| offset.committed).min().flatten()
 }

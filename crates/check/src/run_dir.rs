@@ -8,8 +8,9 @@ use tempfile::TempDir;
 
 use crate::os::set_mode;
 
-/// Its files are open to all users, because the program may run as another one in a container that mounts them. The directory around them
-/// keeps the other users of this machine out. Dropping it removes the files.
+/// Its files are open to all users, because the program may run as another one in a container that
+/// mounts them. The directory around them keeps the other users of this machine out. Dropping it
+/// removes the files.
 pub(super) struct RunDir {
     root: TempDir,
 }
@@ -45,7 +46,8 @@ impl RunDir {
         bootstrap: &str,
     ) -> io::Result<String> {
         let properties = cluster.client_config().set("bootstrap.servers", bootstrap);
-        let lines = properties.iter().map(|(key, value)| format!("{key}={}\n", value.replace('\n', "\\n")));
+        let lines =
+            properties.iter().map(|(key, value)| format!("{key}={}\n", value.replace('\n', "\\n")));
         self.write(name, &lines.collect::<String>())
     }
 

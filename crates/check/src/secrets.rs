@@ -1,7 +1,8 @@
 //! [`Secrets`]: keeps the passwords in a check's options out of its reports, which CI systems publish.
 //!
-//! A password is recognised by its place: in a URL, after a name such as `PGPASSWORD`, or after the option of a well-known client. It is then
-//! hidden wherever it occurs, because the program and the shell commands may repeat it in their errors.
+//! A password is recognised by its place: in a URL, after a name such as `PGPASSWORD`, or after the
+//! option of a well-known client. It is then hidden wherever it occurs, because the program and the
+//! shell commands may repeat it in their errors.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,10 +16,11 @@ use crate::service::ServiceOptions;
 const HIDDEN: &str = "[hidden]";
 /// A shorter password is hidden only in its place, because it would occur in a report by chance.
 const MIN_SECRET_CHARS: usize = 4;
-/// The same for the passwords of throw-away databases. Hiding each `postgres` would only reveal that this is the password.
+/// The same for the passwords of throw-away databases. Hiding each `postgres` would only reveal
+/// that this is the password.
 const COMMON_WORDS: [&str; 12] = [
-    "admin", "example", "false", "guest", "mysql", "password", "postgres", "redis", "root", "secret", "test",
-    "true",
+    "admin", "example", "false", "guest", "mysql", "password", "postgres", "redis", "root",
+    "secret", "test", "true",
 ];
 
 /// The end of the name of a variable, a setting or an option.
@@ -42,10 +44,14 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         format!(r"\bsqlcmd{ARGUMENTS}-P\s*{VALUE}"),
         format!(r#"\bcurl{ARGUMENTS}(?:-\w*u|--user)\s*['"]?[^\s:]*:{VALUE}"#),
     ];
-    patterns.iter().map(|pattern| Regex::new(pattern).expect("the patterns are constants")).collect()
+    patterns
+        .iter()
+        .map(|pattern| Regex::new(pattern).expect("the patterns are constants"))
+        .collect()
 });
 
-/// A whole argument that sets a secret. Its value can have any characters, because no shell splits it.
+/// A whole argument that sets a secret. Its value can have any characters, because no shell splits
+/// it.
 static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!(r"(?s)^[\w.-]*{SECRET_NAME}=(.+)")).expect("the pattern is a constant")
 });
@@ -56,39 +62,50 @@ pub(super) struct Secrets {
 }
 
 impl Secrets {
-    /// Finds the passwords in the options and in the command, whether they come from the command line or from the file.
+    /// Finds the passwords in the options and in the command, whether they come from the command
+    /// line or from the file.
     pub(super) fn of(check: &ServiceOptions) -> Self {
         let (mut arguments, mut scripts) = (Vec::new(), vec![check.args.command.join(" ")]);
         for (name, value) in check.given.iter().cloned() {
-            let is_script = ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
+            let is_script =
+                ["observe", "reset", "drive", "break", "repair"].contains(&name.as_str());
             if is_script { scripts.push(value) } else { arguments.push(value) }
         }
         if !check.args.is_shell_command {
             let words = &check.args.command;
-            arguments.extend(words.windows(2).filter(|pair| pair[0] != "-c").map(|pair| pair[1].clone()));
+            arguments.extend(
+                words.windows(2).filter(|pair| pair[0] != "-c").map(|pair| pair[1].clone()),
+            );
         }
         let mut secrets = Self::find(&arguments, &scripts);
-        // A throw-away database often has the service's name as its password. The reports must still name the service and its files.
+        // A throw-away database often has the service's name as its password. The reports must
+        // still name the service and its files.
         secrets.values.retain(|value| Some(value) != check.name.as_ref());
         secrets
     }
 
     fn find(arguments: &[String], scripts: &[String]) -> Self {
         let mut values: Vec<&str> = Vec::new();
-        values.extend(arguments.iter().filter_map(|word| Some(ASSIGNMENT.captures(word)?.get(1)?.as_str())));
+        values.extend(
+            arguments.iter().filter_map(|word| Some(ASSIGNMENT.captures(word)?.get(1)?.as_str())),
+        );
         for text in arguments.iter().chain(scripts) {
             values.extend(places(text).into_iter().map(|place| &text[place]));
         }
         values.retain(|value| {
-            value.chars().count() >= MIN_SECRET_CHARS && !COMMON_WORDS.contains(value) && !is_reference(value)
+            value.chars().count() >= MIN_SECRET_CHARS
+                && !COMMON_WORDS.contains(value)
+                && !is_reference(value)
         });
-        // The same goes for a password that is also the user, as in `postgres://billing:billing@db`.
+        // The same goes for a password that is also the user, as in
+        // `postgres://billing:billing@db`.
         let texts = || arguments.iter().chain(scripts);
         values.retain(|value| !texts().any(|text| text.contains(&format!("://{value}:{value}@"))));
         Self { values: values.into_iter().flat_map(spellings).collect() }
     }
 
-    /// Returns the text without the known passwords, and without anything else that stands in the place of one.
+    /// Returns the text without the known passwords, and without anything else that stands in the
+    /// place of one.
     pub(super) fn hide(&self, text: &str) -> String {
         let mut hidden = places(text);
         for value in &self.values {
@@ -121,7 +138,8 @@ fn places(text: &str) -> Vec<Range<usize>> {
         let Some(value) = found.iter().skip(1).flatten().next() else { continue };
         // In `psql --password -h db` and `psql --no-password db`, the option has no value.
         let has_no_value = found[0].contains("--no-")
-            || found[0].ends_with(&format!(" {}", value.as_str())) && value.as_str().starts_with('-');
+            || found[0].ends_with(&format!(" {}", value.as_str()))
+                && value.as_str().starts_with('-');
         if !has_no_value && !is_reference(value.as_str()) {
             places.push(value.range());
         }
@@ -131,10 +149,12 @@ fn places(text: &str) -> Vec<Range<usize>> {
 
 /// Whether a value only says where the password is, as `$DB_PASSWORD` and `{sasl.password}` do.
 fn is_reference(value: &str) -> bool {
-    let is_variable =
-        |name: &str| name.chars().all(|letter| letter.is_ascii_uppercase() || "_0123456789".contains(letter));
-    let is_shell_reference =
-        value.strip_prefix('$').is_some_and(|rest| rest.starts_with(['{', '(']) || is_variable(rest));
+    let is_variable = |name: &str| {
+        name.chars().all(|letter| letter.is_ascii_uppercase() || "_0123456789".contains(letter))
+    };
+    let is_shell_reference = value
+        .strip_prefix('$')
+        .is_some_and(|rest| rest.starts_with(['{', '(']) || is_variable(rest));
     is_shell_reference || value == "{sasl.password}"
 }
 
@@ -196,7 +216,8 @@ mod tests {
         let texts = [
             r#"PGPASSWORD="$DB_PASSWORD" psql --no-password shop"#,
             "psql --password -h db postgres://billing:${DB_PASSWORD}@db",
-            "--set-env KAFKA_PASSWORD={sasl.password} --feed tokens=tokens.jsonl --key-separator : --password-file /run/a",
+            "--set-env KAFKA_PASSWORD={sasl.password} --feed tokens=tokens.jsonl --key-separator \
+             : --password-file /run/a",
             "docker run -p 80:80 postgres:15@sha256:abcd http://api:8080/users/a@b",
             "password authentication failed; 3 faults passed",
         ];

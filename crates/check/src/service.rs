@@ -2,7 +2,8 @@
 
 use crate::args::{CheckArgs, ComparisonArgs};
 
-/// The options of one service, from the command line and from milena.toml. It does not implement `Debug`, because they can contain passwords.
+/// The options of one service, from the command line and from milena.toml. It does not implement
+/// `Debug`, because they can contain passwords.
 pub struct ServiceOptions {
     /// Its name in milena.toml.
     pub name: Option<String>,
@@ -12,7 +13,8 @@ pub struct ServiceOptions {
     pub comparison: ComparisonArgs,
     /// Kafka's settings for the cluster of each run.
     pub settings: ClusterSettings,
-    /// The long name and the text of each option as the user has written it. The reports hide the passwords in these texts.
+    /// The long name and the text of each option as the user has written it. The reports hide the
+    /// passwords in these texts.
     pub given: Vec<(String, String)>,
 }
 

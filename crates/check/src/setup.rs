@@ -43,8 +43,9 @@ const SECURED_PLACEHOLDERS: [&str; 4] =
 pub(super) enum Recipient<'a> {
     /// The program, which reaches its dependencies through these proxies.
     Program(&'a [Proxy]),
-    /// The shell commands, such as `--reset`. They reach the dependencies directly, and the brokers through a listener of
-    /// their own, so that the check neither disturbs them nor takes their requests for the program's.
+    /// The shell commands, such as `--reset`. They reach the dependencies directly, and the brokers
+    /// through a listener of their own, so that the check neither disturbs them nor takes their
+    /// requests for the program's.
     Scripts,
 }
 
@@ -59,17 +60,20 @@ pub(super) struct Setup {
     topics: Vec<TopicSpec>,
     feeds: Vec<Arc<FeedFile>>,
     preloads: Vec<Arc<FeedFile>>,
-    /// The timestamps of the first preloaded line and the first fed line. The last line has the time at which the check began.
+    /// The timestamps of the first preloaded line and the first fed line. The last line has the
+    /// time at which the check began.
     first_timestamps: (i64, i64),
     /// What `--observe` printed when it first succeeded before a run.
     initial_lines: Mutex<Option<Vec<String>>>,
     has_observed: AtomicBool,
-    /// The files of `--logs` that this check has begun. A fault that is played again continues its file.
+    /// The files of `--logs` that this check has begun. A fault that is played again continues its
+    /// file.
     logs: Mutex<BTreeSet<PathBuf>>,
 }
 
 impl Setup {
-    /// Checks the arguments, and reads the files. The `further_topics` are created like those of the input.
+    /// Checks the arguments, and reads the files. The `further_topics` are created like those of
+    /// the input.
     pub(super) async fn new(
         args: CheckArgs,
         settings: ClusterSettings,
@@ -93,7 +97,8 @@ impl Setup {
             }
             anyhow::Ok((files, i64::try_from(lines)?))
         };
-        let ((feeds, fed_lines), (preloads, preloaded_lines)) = (read(&args.feeds)?, read(&args.preloads)?);
+        let ((feeds, fed_lines), (preloads, preloaded_lines)) =
+            (read(&args.feeds)?, read(&args.preloads)?);
         let address = match &container_engine {
             Some(engine) => engine.listen_address(&args).await?,
             None => ListenAddress::loopback(),
@@ -122,42 +127,62 @@ impl Setup {
         let mut lines = Vec::new();
         for (number, file) in (0..).zip(&self.feeds) {
             for record in &file.records {
-                lines.push(OutputRecord::new(number, 0, record.key.as_deref(), record.value.as_deref()));
+                lines.push(OutputRecord::new(
+                    number,
+                    0,
+                    record.key.as_deref(),
+                    record.value.as_deref(),
+                ));
             }
         }
         lines
     }
 
-    pub(super) async fn start_cluster(&self, has_dead_host: bool) -> anyhow::Result<EmbeddedCluster> {
-        // Many programs create their topics at their start. That needs a running broker for each replica, also while one is dead.
+    pub(super) async fn start_cluster(
+        &self,
+        has_dead_host: bool,
+    ) -> anyhow::Result<EmbeddedCluster> {
+        // Many programs create their topics at their start. That needs a running broker for each
+        // replica, also while one is dead.
         let brokers = if has_dead_host { BROKERS + 1 } else { BROKERS };
         let settings = self.settings.brokers.clone();
         let builder = EmbeddedCluster::builder().brokers(brokers.into()).runtime(Handle::current());
         let builder = builder.listen((self.address.ip, self.args.port.unwrap_or(0)).into());
         let builder = if self.args.secured { builder.secured() } else { builder };
-        let builder = builder.advertised_host(&self.address.host).tool_listener().configure(move |config| {
-            config.log.min_insync_replicas = 2;
-            config.num_partitions = BROKERS.into();
-            // A new controller moves leaders back to their preferred replicas after 5 s, which would be a second fault in the run.
-            config.auto_leader_rebalance = false;
-            for (key, value) in &settings {
-                // The settings were checked before the first run.
-                let _ = config.set(key, value);
-            }
-        });
         let builder =
-            self.args.schema_registry.into_iter().fold(builder, ClusterBuilderExt::schema_registry_at);
+            builder.advertised_host(&self.address.host).tool_listener().configure(move |config| {
+                config.log.min_insync_replicas = 2;
+                config.num_partitions = BROKERS.into();
+                // A new controller moves leaders back to their preferred replicas after 5 s, which
+                // would be a second fault in the run.
+                config.auto_leader_rebalance = false;
+                for (key, value) in &settings {
+                    // The settings were checked before the first run.
+                    let _ = config.set(key, value);
+                }
+            });
+        let builder = self
+            .args
+            .schema_registry
+            .into_iter()
+            .fold(builder, ClusterBuilderExt::schema_registry_at);
         let cluster = builder.start().await.map_err(|error| match error {
             ClusterError::Cluster(BrokerError::InvalidConfig(_) | BrokerError::Bind { .. })
             | ClusterError::Broker {
-                source: BrokerError::InvalidConfig(_) | BrokerError::Bind { .. }, ..
+                source: BrokerError::InvalidConfig(_) | BrokerError::Bind { .. },
+                ..
             } => usage_error(error),
             error => anyhow::Error::from(error).context("cannot start a cluster"),
         })?;
         for TopicSpec { name, partitions, replicas } in &self.topics {
-            let mut configs: Vec<(&str, &str)> =
-                self.settings.topics.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-            if *replicas == Some(1) && configs.iter().all(|(key, _)| *key != "min.insync.replicas") {
+            let mut configs: Vec<(&str, &str)> = self
+                .settings
+                .topics
+                .iter()
+                .map(|(key, value)| (key.as_str(), value.as_str()))
+                .collect();
+            if *replicas == Some(1) && configs.iter().all(|(key, _)| *key != "min.insync.replicas")
+            {
                 configs.push(("min.insync.replicas", "1"));
             }
             let created = cluster.create_topic_with(
@@ -255,8 +280,11 @@ impl Setup {
             Environment { working_dir: self.args.working_dir.clone(), ..Environment::default() };
         if let (Some(ca), Some(password)) = (cluster.ca_pem(), cluster.password(SASL_USER)) {
             let properties = dir.write_properties(properties_file, cluster, &bootstrap)?;
-            let values = [dir.write("ca.pem", ca)?, SASL_USER.to_owned(), password.to_owned(), properties];
-            environment.placeholders.extend(SECURED_PLACEHOLDERS.map(str::to_owned).into_iter().zip(values));
+            let values =
+                [dir.write("ca.pem", ca)?, SASL_USER.to_owned(), password.to_owned(), properties];
+            environment
+                .placeholders
+                .extend(SECURED_PLACEHOLDERS.map(str::to_owned).into_iter().zip(values));
         }
         let mut values = vec![
             ("{bootstrap}", self.args.env.as_str(), bootstrap),
@@ -264,7 +292,8 @@ impl Setup {
             ("{dir}", "MILENA_RUN_DIR", dir.state().display().to_string()),
         ];
         values.extend(
-            registry_url.map(|url| ("{schema-registry}", self.args.schema_registry_env.as_str(), url)),
+            registry_url
+                .map(|url| ("{schema-registry}", self.args.schema_registry_env.as_str(), url)),
         );
         for (placeholder, variable, value) in values {
             environment.placeholders.push((placeholder.to_owned(), value));
@@ -284,22 +313,28 @@ impl Setup {
     }
 
     pub(super) fn selection(&self) -> Selection<'_> {
-        Selection { named: &self.args.scenarios, skipped: &self.args.skipped, is_quick: self.args.quick }
+        Selection {
+            named: &self.args.scenarios,
+            skipped: &self.args.skipped,
+            is_quick: self.args.quick,
+        }
     }
 
     pub(super) fn create_log(&self, run: &str) -> anyhow::Result<Option<LogFile>> {
         let Some(dir) = &self.args.logs else { return Ok(None) };
         let path = dir.join(format!("{run}.log"));
         let is_first = self.logs.lock().insert(path.clone());
-        let file = if is_first { File::create(&path) } else { File::options().append(true).open(&path) };
+        let file =
+            if is_first { File::create(&path) } else { File::options().append(true).open(&path) };
         let file = file.with_context(|| format!("cannot create {}", path.display()))?;
         Ok(Some(LogFile { file, printer: self.printer }))
     }
 
     /// Runs `--reset`, and returns what `--observe` prints after it.
     ///
-    /// Rows that an earlier run has left would stand in for those that this run loses, so every run must start from the same lines. Before
-    /// the first run, both commands may fail, because the program may not have created its tables yet.
+    /// Rows that an earlier run has left would stand in for those that this run loses, so every run
+    /// must start from the same lines. Before the first run, both commands may fail, because the
+    /// program may not have created its tables yet.
     pub(super) async fn reset(
         &self,
         environment: &Environment,
@@ -318,7 +353,8 @@ impl Setup {
         };
         ensure!(
             *self.initial_lines.lock().get_or_insert_with(|| lines.clone()) == lines,
-            "--observe still shows the result of an earlier run. Use --reset with a command that deletes it"
+            "--observe still shows the result of an earlier run. Use --reset with a command that \
+             deletes it"
         );
         Ok(lines)
     }
@@ -365,17 +401,20 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
         let name = &dependency.name;
         ensure!(names.insert(name), "two dependencies have the name {name}: rename one");
         let mut texts = args.command.iter().chain(args.variables.iter().map(|(_, value)| value));
-        let has_placeholder = texts
-            .any(|text| text.contains(&format!("{{{name}}}")) || text.contains(&format!("{{{name}.port}}")));
+        let has_placeholder = texts.any(|text| {
+            text.contains(&format!("{{{name}}}")) || text.contains(&format!("{{{name}.port}}"))
+        });
         let port = proxy_port(args, dependency);
         ensure!(
             has_placeholder || port.is_some(),
-            "the program cannot find the proxy for {name}: use {{{name}}} in --set-env or in its arguments, or choose the port with --dependency-port"
+            "the program cannot find the proxy for {name}: use {{{name}}} in --set-env or in its \
+             arguments, or choose the port with --dependency-port"
         );
         let is_local = ["localhost", "127.0.0.1"].contains(&dependency.host.as_str());
         ensure!(
             !is_local || port != Some(dependency.port),
-            "the proxy for {name} cannot have the port of the dependency itself: run the dependency on another port"
+            "the proxy for {name} cannot have the port of the dependency itself: run the \
+             dependency on another port"
         );
     }
     for (name, _) in &args.dependency_ports {
@@ -389,7 +428,11 @@ fn validate_dependencies(args: &CheckArgs) -> anyhow::Result<()> {
 
 /// A placeholder without its option would reach the program as it is.
 fn validate_placeholders(args: &CheckArgs) -> anyhow::Result<()> {
-    for text in args.command.iter().chain(args.variables.iter().map(|(_, value)| value)).chain(args.scripts())
+    for text in args
+        .command
+        .iter()
+        .chain(args.variables.iter().map(|(_, value)| value))
+        .chain(args.scripts())
     {
         if !args.secured
             && let Some(placeholder) =
@@ -424,7 +467,10 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
         "--break and --repair need each other"
     );
     ensure!(args.rate.is_none() || !args.feeds.is_empty(), "--rate needs --feed");
-    ensure!(args.container_host.is_none() || args.container.is_some(), "--container-host needs --container");
+    ensure!(
+        args.container_host.is_none() || args.container.is_some(),
+        "--container-host needs --container"
+    );
     ensure!(
         args.schema_registry.is_some() || args.schema_registry_env == SCHEMA_REGISTRY_VARIABLE,
         "--schema-registry-env needs --schema-registry"
@@ -439,12 +485,16 @@ fn validate(args: &CheckArgs, settings: &ClusterSettings) -> anyhow::Result<()> 
         let mut names = vec!["{dir}", "MILENA_RUN_DIR", "{scenario}", "MILENA_SCENARIO"];
         let differs_by_run = |value: &str| value.contains("{dir}") || value.contains("{scenario}");
         names.extend(
-            args.variables.iter().filter(|(_, value)| differs_by_run(value)).map(|(name, _)| name.as_str()),
+            args.variables
+                .iter()
+                .filter(|(_, value)| differs_by_run(value))
+                .map(|(name, _)| name.as_str()),
         );
         let names_its_run = |script: &String| names.iter().any(|name| script.contains(name));
         ensure!(
             args.scripts().all(names_its_run),
-            "runs cannot share a database or an address: remove --jobs, or use {{dir}} or {{scenario}} in each shell command, such as --reset"
+            "runs cannot share a database or an address: remove --jobs, or use {{dir}} or \
+             {{scenario}} in each shell command, such as --reset"
         );
     }
     if let Some(dir) = &args.logs {

@@ -76,7 +76,8 @@ pub(super) struct Supervisor<'a> {
     cluster: &'a EmbeddedCluster,
     environment: &'a Environment,
     output: &'a Output,
-    /// Locked from the end of a process until its sessions have expired, so that the next one is not removed from its group with them.
+    /// Locked from the end of a process until its sessions have expired, so that the next one is
+    /// not removed from its group with them.
     process: tokio::sync::Mutex<Option<ProgramInstance>>,
     downtime: Mutex<Option<FaultGuard>>,
     /// The descriptions with which the journal has recorded the ends of processes.
@@ -115,8 +116,12 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Starts the program, notices when it is at work, and restarts it after an exit. Returns only with an error.
-    pub(super) async fn supervise(&self, input: &Input) -> anyhow::Result<std::convert::Infallible> {
+    /// Starts the program, notices when it is at work, and restarts it after an exit. Returns only
+    /// with an error.
+    pub(super) async fn supervise(
+        &self,
+        input: &Input,
+    ) -> anyhow::Result<std::convert::Infallible> {
         loop {
             sleep(POLL_INTERVAL).await;
             let mut process = self.process.lock().await;
@@ -130,7 +135,8 @@ impl<'a> Supervisor<'a> {
                 }
                 Phase::Starting(at, activity) => {
                     let traffic = self.cluster.traffic();
-                    // A new group reads from the end by default. So the first input must wait until it has a position in each partition.
+                    // A new group reads from the end by default. So the first input must wait until
+                    // it has a position in each partition.
                     let has_positions =
                         startup_time.is_some() || input.unread_partitions(&traffic).is_empty();
                     if has_positions && input.activity(&traffic) > activity {
@@ -150,7 +156,8 @@ impl<'a> Supervisor<'a> {
             }
             self.record_exit(exit);
             self.wait_for_disconnect().await?;
-            // During a fault, a coordinator can be missing. The sessions then end by their timeouts, as they would in production.
+            // During a fault, a coordinator can be missing. The sessions then end by their
+            // timeouts, as they would in production.
             self.expire_sessions().await.ok();
         }
     }
@@ -158,16 +165,22 @@ impl<'a> Supervisor<'a> {
     fn spawn(&self) -> anyhow::Result<ProgramInstance> {
         let (args, mut environment) = (&self.setup.args, self.environment.clone());
         let container = self.setup.container_engine.as_ref().map(ContainerEngine::new_name);
-        environment.placeholders.extend(container.clone().map(|name| (NAME_PLACEHOLDER.to_owned(), name)));
+        environment
+            .placeholders
+            .extend(container.clone().map(|name| (NAME_PLACEHOLDER.to_owned(), name)));
         let command = match &args.command[..] {
             [script] if args.is_shell_command => environment.shell(script),
             words => environment.program(words),
         };
         let child = ChildProcess::spawn(command, self.output, self.output).map_err(|error| {
             let program = &args.command[0];
-            let is_quoted_line = args.command.len() == 1 && !args.is_shell_command && program.contains(' ');
-            let advice =
-                if is_quoted_line { "; write the program and its arguments without quotes" } else { "" };
+            let is_quoted_line =
+                args.command.len() == 1 && !args.is_shell_command && program.contains(' ');
+            let advice = if is_quoted_line {
+                "; write the program and its arguments without quotes"
+            } else {
+                ""
+            };
             usage_error(format!("cannot start `{program}`: {error}{advice}"))
         })?;
         Ok(ProgramInstance { child, container })
@@ -176,7 +189,8 @@ impl<'a> Supervisor<'a> {
     /// Ends all processes of an instance, and removes its container.
     async fn end(&self, instance: Option<ProgramInstance>, signal: StopSignal) {
         let Some(ProgramInstance { mut child, container }) = instance else { return };
-        let has_ended_in_time = match (self.setup.container_engine.as_ref().zip(container), signal) {
+        let has_ended_in_time = match (self.setup.container_engine.as_ref().zip(container), signal)
+        {
             (None, StopSignal::Kill) => true,
             (None, StopSignal::Terminate) => {
                 child.terminate(self.grace(), || self.cluster.traffic().is_connected).await
@@ -187,7 +201,8 @@ impl<'a> Supervisor<'a> {
                     has_ended_in_time = engine.stop(&name, self.grace()).await;
                     wait_until(LAST_OUTPUT_TIMEOUT, || child.has_ended()).await;
                 }
-                // The client ends first, so that it cannot start a container that does not exist yet.
+                // The client ends first, so that it cannot start a container that does not exist
+                // yet.
                 drop(child);
                 engine.remove(&name).await;
                 has_ended_in_time
@@ -196,7 +211,8 @@ impl<'a> Supervisor<'a> {
         self.status.lock().has_ignored_sigterm |= !has_ended_in_time;
     }
 
-    /// Ends the program if a run has ended with an error. A container must not live on into the next run.
+    /// Ends the program if a run has ended with an error. A container must not live on into the
+    /// next run.
     pub(super) async fn clean_up(&self) {
         let instance = self.process.lock().await.take();
         self.end(instance, StopSignal::Kill).await;
@@ -234,18 +250,20 @@ impl<'a> Supervisor<'a> {
         self.cluster.record_downtime(what)
     }
 
-    /// Adds a remark of the check to the program's output, which the report of a run shows unless it has passed.
+    /// Adds a remark of the check to the program's output, which the report of a run shows unless
+    /// it has passed.
     pub(super) fn add_to_output(&self, remark: &str) {
         self.output.append(format!("[milena check: {remark}]\n").as_bytes());
     }
 
-    /// Keeps the last output of a stopped program for the report. If a restart cures a hang, only this output can explain it.
+    /// Keeps the last output of a stopped program for the report. If a restart cures a hang, only
+    /// this output can explain it.
     pub(super) fn preserve_output(&self) {
         self.output.preserve_tail();
     }
 
-    /// Stops the program, and waits until the brokers have read its last requests. Call [`expire_sessions`](Self::expire_sessions) before
-    /// its next start.
+    /// Stops the program, and waits until the brokers have read its last requests. Call
+    /// [`expire_sessions`](Self::expire_sessions) before its next start.
     pub(super) async fn stop(&self, signal: StopSignal) -> anyhow::Result<()> {
         let mut process = self.process.lock().await;
         if self.status().phase != Phase::Finished {
@@ -255,8 +273,8 @@ impl<'a> Supervisor<'a> {
         self.wait_for_disconnect().await
     }
 
-    /// An open connection alone does not prove that a client is alive: a broker does not notice the end of a connection whose pipeline is
-    /// full of held requests. New requests do prove it.
+    /// An open connection alone does not prove that a client is alive: a broker does not notice the
+    /// end of a connection whose pipeline is full of held requests. New requests do prove it.
     async fn wait_for_disconnect(&self) -> anyhow::Result<()> {
         let is_disconnected = || !self.cluster.traffic().is_connected;
         wait_until(LAST_REQUESTS_TIMEOUT, is_disconnected).await;
@@ -269,7 +287,9 @@ impl<'a> Supervisor<'a> {
             }
         }
         bail!(
-            "a client still sends requests after the program has ended, so the check cannot crash it. The program must stay in the foreground, and one in a container needs --container and `--name {{container}}`"
+            "a client still sends requests after the program has ended, so the check cannot crash \
+             it. The program must stay in the foreground, and one in a container needs \
+             --container and `--name {{container}}`"
         )
     }
 

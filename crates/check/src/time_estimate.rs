@@ -4,8 +4,9 @@ use std::time::Duration;
 
 /// Corrects the planned times of faults by how long the finished ones have really taken.
 ///
-/// A plan adds up the waits of a fault and the times of the runs without faults. On a busy machine, each of the many steps between those
-/// waits takes longer too, by a factor that only a measurement can show.
+/// A plan adds up the waits of a fault and the times of the runs without faults. On a busy machine,
+/// each of the many steps between those waits takes longer too, by a factor that only a measurement
+/// can show.
 #[derive(Debug, Default)]
 pub(super) struct TimeEstimate {
     planned: Duration,
@@ -13,13 +14,15 @@ pub(super) struct TimeEstimate {
 }
 
 impl TimeEstimate {
-    /// Records a fault that has passed. One with another verdict has needed further runs, so it says nothing about the machine.
+    /// Records a fault that has passed. One with another verdict has needed further runs, so it
+    /// says nothing about the machine.
     pub(super) fn record(&mut self, planned: Duration, measured: Duration) {
         self.planned += planned;
         self.measured += measured;
     }
 
-    /// Returns the expected time for faults with this planned time. It is never shorter, because their waits are fixed.
+    /// Returns the expected time for faults with this planned time. It is never shorter, because
+    /// their waits are fixed.
     pub(super) fn correct(&self, planned: Duration) -> Duration {
         if self.planned.is_zero() || self.measured <= self.planned {
             return planned;

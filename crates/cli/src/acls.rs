@@ -15,14 +15,16 @@ use crate::client::{Access, with_admin};
 use crate::output::{Align, print, print_lines, table};
 use crate::{Outcome, say, usage_error};
 
-const NO_MATCH: &str =
-    "no ACL matches; `milena acls list` shows the existing ones, and a prefixed ACL needs --prefixed";
+const NO_MATCH: &str = "no ACL matches; `milena acls list` shows the existing ones, and a \
+    prefixed ACL needs --prefixed";
 
 pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Result<Outcome> {
     match command {
         AclsCommand::List { resources, principal, json, properties } => {
-            let filters =
-                or_else(resources.patterns(false).into_iter().map(AclFilter::from), AclFilter::default());
+            let filters = or_else(
+                resources.patterns(false).into_iter().map(AclFilter::from),
+                AclFilter::default(),
+            );
             let applying = |filter| AclFilter {
                 pattern_type: PatternType::Match,
                 principal: principal.clone(),
@@ -36,7 +38,10 @@ pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Resul
         }
         AclsCommand::Add(args) => {
             let acls = combinations(args)?.into_iter().filter_map(to_binding).collect();
-            with_admin(global, Access::Change, &args.properties, async |admin| add(admin, acls).await).await
+            with_admin(global, Access::Change, &args.properties, async |admin| {
+                add(admin, acls).await
+            })
+            .await
         }
         AclsCommand::Remove { acls, dry_run } => {
             let filters = combinations(acls)?;
@@ -48,7 +53,8 @@ pub(crate) async fn run(global: &Global, command: &AclsCommand) -> anyhow::Resul
     }
 }
 
-/// Returns a filter for each combination of the options. An option that is left out matches any value.
+/// Returns a filter for each combination of the options. An option that is left out matches any
+/// value.
 fn combinations(args: &AclArgs) -> anyhow::Result<Vec<AclFilter>> {
     let allowed = args.allow_principal.iter().map(|name| (Some(name), AclPermission::Allow));
     let denied = args.deny_principal.iter().map(|name| (Some(name), AclPermission::Deny));
@@ -64,7 +70,9 @@ fn combinations(args: &AclArgs) -> anyhow::Result<Vec<AclFilter>> {
                     permission,
                     ..pattern.clone().into()
                 };
-                filters.extend(hosts.iter().map(|host| AclFilter { host: host.cloned(), ..filter.clone() }));
+                filters.extend(
+                    hosts.iter().map(|host| AclFilter { host: host.cloned(), ..filter.clone() }),
+                );
             }
         }
     }
@@ -80,7 +88,8 @@ fn operations(args: &AclArgs, resource_type: ResourceType) -> anyhow::Result<Vec
         ResourceType::TransactionalId => (&[Write, Describe], &[]),
         _ => (&[], &[]),
     };
-    let of_roles = producer.iter().filter(|_| args.producer).chain(consumer.iter().filter(|_| args.consumer));
+    let of_roles =
+        producer.iter().filter(|_| args.producer).chain(consumer.iter().filter(|_| args.consumer));
     let operations: BTreeSet<_> = of_roles.chain(&args.operation).copied().collect();
     if operations.is_empty() && (args.producer || args.consumer) {
         return Err(usage_error(format!(
@@ -96,7 +105,8 @@ fn or_else<T>(values: impl Iterator<Item = T>, default: T) -> Vec<T> {
 }
 
 fn to_binding(filter: AclFilter) -> Option<AclBinding> {
-    let AclFilter { resource_type, name, pattern_type, principal, host, operation, permission } = filter;
+    let AclFilter { resource_type, name, pattern_type, principal, host, operation, permission } =
+        filter;
     let pattern = ResourcePattern { resource_type, name: name?, pattern_type };
     Some(AclBinding {
         pattern,
@@ -117,10 +127,18 @@ async fn describe(admin: &Admin, filters: Vec<AclFilter>) -> anyhow::Result<BTre
 
 async fn add(admin: &Admin, acls: BTreeSet<AclBinding>) -> anyhow::Result<Outcome> {
     let results = admin.create_acls(acls).await.context("cannot add ACLs")?;
-    report("added", "cannot add ACLs", results.into_iter().map(|(acl, result)| result.map(|()| [acl])))
+    report(
+        "added",
+        "cannot add ACLs",
+        results.into_iter().map(|(acl, result)| result.map(|()| [acl])),
+    )
 }
 
-async fn remove(admin: &Admin, filters: Vec<AclFilter>, is_dry_run: bool) -> anyhow::Result<Outcome> {
+async fn remove(
+    admin: &Admin,
+    filters: Vec<AclFilter>,
+    is_dry_run: bool,
+) -> anyhow::Result<Outcome> {
     const FAILED: &str = "cannot remove ACLs";
     if is_dry_run {
         return report("would remove", FAILED, [Ok(describe(admin, filters).await?)]);
@@ -166,7 +184,9 @@ fn print_acls(acls: &BTreeSet<AclBinding>, as_json: bool) -> anyhow::Result<Outc
     });
     if as_json {
         let field = |(column, text): (&str, String)| (column.to_lowercase(), json!(text));
-        return print_lines(rows.map(|row| Value::Object(COLUMNS.into_iter().zip(row).map(field).collect())));
+        return print_lines(
+            rows.map(|row| Value::Object(COLUMNS.into_iter().zip(row).map(field).collect())),
+        );
     }
     if acls.is_empty() {
         say("no ACLs found; add one with `milena acls add`");

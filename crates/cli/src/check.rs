@@ -58,8 +58,10 @@ fn service_options(command: CheckCommand) -> ServiceOptions {
     let pairs = |settings: &[Property]| {
         settings.iter().map(|setting| (setting.key.clone(), setting.value.clone())).collect()
     };
-    let settings =
-        ClusterSettings { brokers: pairs(&command.properties), topics: pairs(&command.topic_configs) };
+    let settings = ClusterSettings {
+        brokers: pairs(&command.properties),
+        topics: pairs(&command.topic_configs),
+    };
 
     let mut given = Vec::new();
     for option in command.given {

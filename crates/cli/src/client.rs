@@ -1,11 +1,14 @@
-//! The clients that the commands use. Their settings are the command's defaults, then those of `-F`, then those of `-X`.
+//! The clients that the commands use. Their settings are the command's defaults, then those of
+//! `-F`, then those of `-X`.
 
 use std::time::Duration;
 
 use milena::consumer::RebalanceListener;
 use milena::doctor::Doctor;
 use milena::properties::{ClientKind, clients_of};
-use milena::{Admin, Consumer, ErrorKind, GroupConsumer, Producer, ShareConsumer, TransactionalProducer};
+use milena::{
+    Admin, Consumer, ErrorKind, GroupConsumer, Producer, ShareConsumer, TransactionalProducer,
+};
 
 use crate::args::{Global, Properties};
 use crate::cluster::Cluster;
@@ -22,8 +25,8 @@ const MAX_BLOCK: &str = "max.block.ms";
 const TUNNEL_SETTINGS: [&str; 2] = ["milena.address.map", "milena.socks5.proxy"];
 /// The refresh interval of watched metadata. Short, to show leader changes soon.
 const WATCHED_AGE: (&str, &str) = ("metadata.max.age.ms", "1000");
-/// How long a topic may be missing while it is read to its end, in milliseconds. This is longer than the restart of a
-/// broker.
+/// How long a topic may be missing while it is read to its end, in milliseconds. This is longer
+/// than the restart of a broker.
 pub(crate) const MISSING_TOPIC_TIMEOUT: (&str, &str) = ("milena.missing.topic.timeout.ms", "10000");
 
 /// All settings of one client. Later ones override earlier ones.
@@ -36,8 +39,10 @@ impl<'a> ClientSettings<'a> {
         defaults: &[(&'a str, &'a str)],
         overrides: &'a [Property],
     ) -> Self {
-        let given =
-            cluster.settings().of(kind).chain(overrides.iter().filter(|setting| !setting.is_for_registry()));
+        let given = cluster
+            .settings()
+            .of(kind)
+            .chain(overrides.iter().filter(|setting| !setting.is_for_registry()));
         let mut all = vec![("bootstrap.servers", cluster.bootstrap())];
         all.extend(defaults);
         for Property { key, value, .. } in given {
@@ -61,7 +66,9 @@ impl<'a> ClientSettings<'a> {
 
     /// Returns the setting that leads the connections through a tunnel, if there is one.
     fn tunnel(&self) -> Option<&'static str> {
-        TUNNEL_SETTINGS.into_iter().find(|setting| self.get(setting).is_some_and(|value| !value.is_empty()))
+        TUNNEL_SETTINGS
+            .into_iter()
+            .find(|setting| self.get(setting).is_some_and(|value| !value.is_empty()))
     }
 
     fn limit(&self, setting: &'static str) -> Limit {
@@ -79,16 +86,26 @@ pub(crate) fn producer(
 ) -> anyhow::Result<Producer> {
     let settings = ClientSettings::new(cluster, ClientKind::Producer, defaults, overrides);
     let producer = Producer::from_properties(settings.pairs()).build().map_err(usage)?;
-    silence::report_silence(cluster, producer.metadata(), Some(settings.limit(MAX_BLOCK)), settings.tunnel());
+    silence::report_silence(
+        cluster,
+        producer.metadata(),
+        Some(settings.limit(MAX_BLOCK)),
+        settings.tunnel(),
+    );
     Ok(producer)
 }
 
 pub(crate) fn transaction_timeout(cluster: &Cluster, overrides: &[Property]) -> Duration {
-    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).limit("transaction.timeout.ms").time
+    ClientSettings::new(cluster, ClientKind::Producer, &[], overrides)
+        .limit("transaction.timeout.ms")
+        .time
 }
 
 /// Returns the transactional.id in the producer's settings.
-pub(crate) fn transactional_id<'a>(cluster: &'a Cluster, overrides: &'a [Property]) -> Option<&'a str> {
+pub(crate) fn transactional_id<'a>(
+    cluster: &'a Cluster,
+    overrides: &'a [Property],
+) -> Option<&'a str> {
     ClientSettings::new(cluster, ClientKind::Producer, &[], overrides).get("transactional.id")
 }
 
@@ -161,7 +178,11 @@ pub(crate) enum Scope {
 
 /// # Errors
 /// A setting is invalid.
-pub(crate) fn admin(cluster: &Cluster, overrides: &[Property], scope: Scope) -> anyhow::Result<Admin> {
+pub(crate) fn admin(
+    cluster: &Cluster,
+    overrides: &[Property],
+    scope: Scope,
+) -> anyhow::Result<Admin> {
     let defaults = (scope == Scope::Watched).then_some(WATCHED_AGE);
     let settings = ClientSettings::new(cluster, ClientKind::Admin, defaults.as_slice(), overrides);
     let mut builder = Admin::from_properties(settings.pairs());
@@ -176,11 +197,15 @@ pub(crate) fn admin(cluster: &Cluster, overrides: &[Property], scope: Scope) -> 
 
 /// Returns an admin client with those of a producer's settings that it has.
 ///
-/// Its message about an unreachable cluster names the producer's timeout, because the command accepts only a producer's settings.
+/// Its message about an unreachable cluster names the producer's timeout, because the command
+/// accepts only a producer's settings.
 ///
 /// # Errors
 /// A setting is invalid.
-pub(crate) fn admin_of_producer(cluster: &Cluster, overrides: &[Property]) -> anyhow::Result<Admin> {
+pub(crate) fn admin_of_producer(
+    cluster: &Cluster,
+    overrides: &[Property],
+) -> anyhow::Result<Admin> {
     let is_shared = |setting: &&Property| {
         clients_of(&setting.key).is_ok_and(|clients| clients.contains(&ClientKind::Admin))
     };
@@ -193,7 +218,8 @@ pub(crate) fn admin_of_producer(cluster: &Cluster, overrides: &[Property]) -> an
     Ok(admin)
 }
 
-/// The doctor checks the settings of producers and of group members, so it takes both from the file.
+/// The doctor checks the settings of producers and of group members, so it takes both from the
+/// file.
 pub(crate) fn doctor(cluster: &Cluster, overrides: &[Property]) -> Doctor {
     let producer = ClientSettings::new(cluster, ClientKind::Producer, &[], &[]);
     let member = ClientSettings::new(cluster, ClientKind::GroupConsumer, &[], overrides);

@@ -1,4 +1,5 @@
-//! The cluster that a command uses: the one of the bootstrap list, or the embedded broker of a data directory.
+//! The cluster that a command uses: the one of the bootstrap list, or the embedded broker of a data
+//! directory.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,8 @@ pub(crate) struct Cluster {
     bootstrap: String,
     settings: SettingsFile,
     origin: Origin,
-    /// The embedded broker, if this process runs it. This may change when the process that ran it has ended.
+    /// The embedded broker, if this process runs it. This may change when the process that ran it
+    /// has ended.
     own: OwnBroker,
     /// The task that takes the broker over when the other command ends.
     successor: Option<JoinHandle<()>>,
@@ -80,13 +82,14 @@ impl Cluster {
         outcome.and_then(|outcome| closed.map(|()| outcome))
     }
 
-    /// The message of a command that only reads, if there is nothing to read because no broker has used the data directory. Such a command
-    /// then does not start a broker.
+    /// The message of a command that only reads, if there is nothing to read because no broker has
+    /// used the data directory. Such a command then does not start a broker.
     pub(crate) fn without_data(global: &Global) -> Option<String> {
         let dir = &global.data;
         (global.bootstrap().is_none() && DataDirState::is_unused(dir)).then(|| {
             format!(
-                "{} has no data of the embedded broker (use --data DIR for another directory, or -b HOST:PORT for a cluster)",
+                "{} has no data of the embedded broker (use --data DIR for another directory, or \
+                 -b HOST:PORT for a cluster)",
                 dir.display()
             )
         })
@@ -133,7 +136,8 @@ impl Cluster {
 
     /// Tells the user which cluster the command is about to change (behaviour command_31).
     ///
-    /// Call this after a client has accepted the bootstrap list, because an invalid one may contain a secret.
+    /// Call this after a client has accepted the bootstrap list, because an invalid one may contain
+    /// a secret.
     pub(crate) fn announce(&self) {
         let article = if self.is_remote() { "the cluster at " } else { "" };
         say(&format!("using {article}{self}"));
@@ -182,23 +186,29 @@ impl fmt::Display for Cluster {
                 write!(f, "the embedded broker on {} (started for this command)", dir.display())
             }
             Origin::Joined { dir, pid } => {
-                write!(f, "the embedded broker on {} (at {}, process {pid})", dir.display(), self.bootstrap)
+                write!(
+                    f,
+                    "the embedded broker on {} (at {}, process {pid})",
+                    dir.display(),
+                    self.bootstrap
+                )
             }
         }
     }
 }
 
-/// Starts the embedded broker, or uses the one that already runs. If two commands start at the same time, one starts the broker and the
-/// other one uses it.
+/// Starts the embedded broker, or uses the one that already runs. If two commands start at the same
+/// time, one starts the broker and the other one uses it.
 ///
-/// The broker uses the port of the last command's broker, because other commands may still expect it there.
+/// The broker uses the port of the last command's broker, because other commands may still expect
+/// it there.
 async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
     if let (Some(brokers), Ok(DataDirState::Free)) =
         (EmbeddedCluster::broker_count_in(dir), DataDirState::of(dir))
     {
         return Err(anyhow!(
-            "the cluster of {brokers} brokers on {0} is not running: start it with `milena broker --data \
-             {0}`",
+            "the cluster of {brokers} brokers on {0} is not running: start it with `milena broker \
+             --data {0}`",
             dir.display()
         ));
     }
@@ -209,16 +219,19 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
         config.listeners = vec![ListenerConfig::loopback(port)];
         Broker::start_or_join(config).await
     };
-    let found = match start(TemporaryBroker::last(dir).map_or(0, |temporary| temporary.port)).await {
+    let found = match start(TemporaryBroker::last(dir).map_or(0, |temporary| temporary.port)).await
+    {
         // The port is now used by another program.
         Err(BrokerError::Bind { .. }) => start(0).await,
-        Err(error @ BrokerError::ForeignFile(_)) => return Err(data_dir::foreign_file_error(&error)),
+        Err(error @ BrokerError::ForeignFile(_)) => {
+            return Err(data_dir::foreign_file_error(&error));
+        }
         found => found,
     };
     let found = found.with_context(|| {
         format!(
-            "no broker on the data directory {} (use --data DIR for another directory, or -b HOST:PORT for \
-             a cluster)",
+            "no broker on the data directory {} (use --data DIR for another directory, or -b \
+             HOST:PORT for a cluster)",
             dir.display()
         )
     })?;
@@ -228,14 +241,16 @@ async fn start_or_join(dir: &Path) -> anyhow::Result<StartedOrJoined> {
     Ok(found)
 }
 
-/// Returns the `milena.address.map` for brokers that advertise other addresses than they listen on, if there are any.
+/// Returns the `milena.address.map` for brokers that advertise other addresses than they listen on,
+/// if there are any.
 ///
-/// A broker in a container may listen on port 9092 and advertise `localhost:55012`, which is its port on the host. A command inside the
-/// container cannot connect to that address.
+/// A broker in a container may listen on port 9092 and advertise `localhost:55012`, which is its
+/// port on the host. A command inside the container cannot connect to that address.
 fn address_map(bootstrap: &str, local_addresses: &[SocketAddr]) -> Option<String> {
     let mut entries = Vec::new();
     for (advertised, local) in bootstrap.split(',').zip(local_addresses) {
-        let is_localhost = local.ip().is_loopback() && advertised == format!("localhost:{}", local.port());
+        let is_localhost =
+            local.ip().is_loopback() && advertised == format!("localhost:{}", local.port());
         if !is_localhost && advertised != local.to_string() {
             entries.push(format!("{advertised}={local}"));
         }
@@ -256,24 +271,28 @@ impl TemporaryBroker {
         Some(Self { port: text.trim().parse().ok()? })
     }
 
-    /// Deletes the file, because a `milena broker` now serves the directory. Other commands must not take over from it.
+    /// Deletes the file, because a `milena broker` now serves the directory. Other commands must
+    /// not take over from it.
     pub(crate) fn forget(dir: &Path) {
         let _ = fs::remove_file(dir.join(TEMPORARY_BROKER_FILE));
     }
 
-    /// Ignores errors: without the file, other commands do not take over the broker, but nothing else fails.
+    /// Ignores errors: without the file, other commands do not take over the broker, but nothing
+    /// else fails.
     fn write(self, dir: &Path) {
         let _ = fs::write(dir.join(TEMPORARY_BROKER_FILE), format!("{}\n", self.port));
     }
 }
 
-/// Waits for the end of the command that runs the broker, then starts a broker at the same address, so that clients find it again. It does
-/// not take over from a `milena broker`, which the user starts and stops.
+/// Waits for the end of the command that runs the broker, then starts a broker at the same address,
+/// so that clients find it again. It does not take over from a `milena broker`, which the user
+/// starts and stops.
 async fn take_over(dir: PathBuf, bootstrap: String, own: OwnBroker) {
     let port = bootstrap.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
     loop {
         sleep(POLL_INTERVAL).await;
-        // Compare the port, not the process: other commands may have started and ended since the last check.
+        // Compare the port, not the process: other commands may have started and ended since the
+        // last check.
         let is_temporary =
             || TemporaryBroker::last(&dir).is_some_and(|temporary| Some(temporary.port) == port);
         if !matches!(DataDirState::of(&dir), Ok(DataDirState::Free)) || !is_temporary() {

@@ -20,7 +20,8 @@ use crate::{Outcome, say, usage_error};
 
 /// The default of `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a `milena broker` may need to lock its directory, or to open its port after the brokers have started.
+/// How long a `milena broker` may need to lock its directory, or to open its port after the brokers
+/// have started.
 const PORT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -31,18 +32,21 @@ pub(crate) async fn run(global: &Global, args: ClusterArgs) -> anyhow::Result<Ou
     let (dir, limit) = (&global.data, args.timeout.map_or(TIMEOUT, Duration::from_millis));
     let silent = |_| {
         anyhow!(
-            "the cluster on {} has not answered for {limit:?}: it may still be starting, or running the command. \
-             `milena cluster status` shows whether it answers at all, and --timeout lets it take longer",
+            "the cluster on {} has not answered for {limit:?}: it may still be starting, or \
+             running the command. `milena cluster status` shows whether it answers at all, and \
+             --timeout lets it take longer",
             dir.display()
         )
     };
     let deadline = tokio::time::sleep(limit).deadline();
-    let mut client = tokio::time::timeout_at(deadline, wait_for_cluster(dir)).await.map_err(silent)??;
+    let mut client =
+        tokio::time::timeout_at(deadline, wait_for_cluster(dir)).await.map_err(silent)??;
     if is_change(&args.command) {
         say(&format!("using the cluster on {}", dir.display()));
     }
 
-    let request = ControlRequest { for_ms: args.duration, ..ControlRequest::new(args.command.clone()) };
+    let request =
+        ControlRequest { for_ms: args.duration, ..ControlRequest::new(args.command.clone()) };
     let ask = async {
         client.send(&request).await?;
         client.receive::<Value>().await
@@ -70,8 +74,9 @@ fn is_change(command: &Command) -> bool {
 }
 
 fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
-    let print_either =
-        |text: &str| print(&if args.json { format!("{result}\n") } else { printable(text) }).map(drop);
+    let print_either = |text: &str| {
+        print(&if args.json { format!("{result}\n") } else { printable(text) }).map(drop)
+    };
     match &args.command {
         Command::Status {} => {
             let status: ClusterStatus = from_value(result)?;
@@ -79,8 +84,9 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
         }
         Command::Scenarios {} => {
             let rows = result["scenarios"].as_array().into_iter().flatten();
-            let rows =
-                rows.map(|row| ["name", "description"].map(|key| row[key].as_str().unwrap_or("").to_owned()));
+            let rows = rows.map(|row| {
+                ["name", "description"].map(|key| row[key].as_str().unwrap_or("").to_owned())
+            });
             print_either(&table([("SCENARIO", Align::Left), ("WHAT HAPPENS", Align::Left)], rows))?;
         }
         Command::Play { .. } => {
@@ -90,7 +96,8 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
                 return Ok(Outcome::NotTested);
             }
             print_either(&format!(
-                "{scenario} was played with --seed {seed}; `milena cluster report` has the findings\n"
+                "{scenario} was played with --seed {seed}; `milena cluster report` has the \
+                 findings\n"
             ))?;
         }
         Command::Report { .. } => {
@@ -101,8 +108,12 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
                     .scenarios
                     .iter()
                     .map(|played| format!("{} (seed {})", played.scenario, played.seed));
-                let html = milena_check::cluster_report_html(&report, &played.collect::<Vec<_>>().join(", "));
-                std::fs::write(path, html).with_context(|| format!("cannot write {}", path.display()))?;
+                let html = milena_check::cluster_report_html(
+                    &report,
+                    &played.collect::<Vec<_>>().join(", "),
+                );
+                std::fs::write(path, html)
+                    .with_context(|| format!("cannot write {}", path.display()))?;
             }
             return Ok(match report.verdict {
                 Verdict::Passed | Verdict::Slow => Outcome::Done,
@@ -118,7 +129,9 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
             let hint = format!("fault {fault} has begun; `milena cluster end {fault}` ends it\n");
             print_either(&if io::stdout().is_terminal() { hint } else { format!("{fault}\n") })?;
         }
-        Command::ExpireClient { .. } => print_either(&format!("members removed: {}\n", result["members"]))?,
+        Command::ExpireClient { .. } => {
+            print_either(&format!("members removed: {}\n", result["members"]))?
+        }
         _ => print_either("")?,
     }
     Ok(Outcome::Done)
@@ -127,13 +140,16 @@ fn show(args: &ClusterArgs, result: Value) -> anyhow::Result<Outcome> {
 /// Waits for brokers that are starting, and connects to their control port.
 async fn wait_for_cluster(dir: &Path) -> anyhow::Result<ControlClient> {
     loop {
-        // The port comes first: a cluster in memory has no lock, and a check of the lock can disturb a broker that starts.
+        // The port comes first: a cluster in memory has no lock, and a check of the lock can
+        // disturb a broker that starts.
         if let Some(client) = wait_for_port(dir).await? {
             return Ok(client);
         }
         match DataDirState::of(dir)? {
             DataDirState::Busy => {}
-            DataDirState::Running(_) => return wait_for_port(dir).await?.ok_or_else(|| no_port(dir)),
+            DataDirState::Running(_) => {
+                return wait_for_port(dir).await?.ok_or_else(|| no_port(dir));
+            }
             DataDirState::Free => return Err(no_cluster(dir)),
         }
     }
@@ -147,7 +163,10 @@ async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
             Ok(client) => return Ok(Some(client)),
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return Err(error.into()),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                bail!("only the user who started the cluster on {} can control it: {error}", dir.display())
+                bail!(
+                    "only the user who started the cluster on {} can control it: {error}",
+                    dir.display()
+                )
             }
             // The file is not written yet, or was left by a killed cluster.
             Err(_) if Instant::now() >= deadline => return Ok(None),
@@ -159,13 +178,14 @@ async fn wait_for_port(dir: &Path) -> anyhow::Result<Option<ControlClient>> {
 fn no_port(dir: &Path) -> anyhow::Error {
     if EmbeddedCluster::broker_count_in(dir).is_some() {
         return anyhow!(
-            "the cluster on {} has no control port: it is stopping, or is embedded in another program",
+            "the cluster on {} has no control port: it is stopping, or is embedded in another \
+             program",
             dir.display()
         );
     }
     anyhow!(
-        "a single broker runs on {}, not a cluster: start one on another directory, with `milena broker \
-         --brokers 3 --data DIR`",
+        "a single broker runs on {}, not a cluster: start one on another directory, with `milena \
+         broker --brokers 3 --data DIR`",
         dir.display()
     )
 }

@@ -9,11 +9,15 @@ use crate::args::admin::{AdminArgs, FeaturesArgs, LogDirsArgs};
 use crate::output::{print, print_lines, print_rows, successes};
 
 pub(crate) async fn quorum(admin: &Admin, args: &AdminArgs) -> anyhow::Result<Outcome> {
-    let milena::admin::QuorumInfo { leader, leader_epoch, high_watermark, voters, observers, .. } =
-        admin.describe_metadata_quorum().await?;
-    let end = voters.iter().find(|voter| voter.id == leader).and_then(|leader| leader.log_end_offset);
-    let nodes =
-        voters.iter().map(|node| ("follower", node)).chain(observers.iter().map(|node| ("observer", node)));
+    let milena::admin::QuorumInfo {
+        leader, leader_epoch, high_watermark, voters, observers, ..
+    } = admin.describe_metadata_quorum().await?;
+    let end =
+        voters.iter().find(|voter| voter.id == leader).and_then(|leader| leader.log_end_offset);
+    let nodes = voters
+        .iter()
+        .map(|node| ("follower", node))
+        .chain(observers.iter().map(|node| ("observer", node)));
     let rows = nodes.map(|(role, node)| {
         json!({
             "node": node.id,
@@ -45,13 +49,15 @@ pub(crate) async fn features(admin: &Admin, args: &FeaturesArgs) -> anyhow::Resu
         return print_rows(args.common.json, ["feature", "level", "min", "max"], rows);
     }
     let up = args.upgrade.iter().map(|(name, level)| (name, FeatureUpdate::Upgrade(*level)));
-    let down = args.downgrade.iter().map(|(name, level)| (name, FeatureUpdate::SafeDowngrade(*level)));
+    let down =
+        args.downgrade.iter().map(|(name, level)| (name, FeatureUpdate::SafeDowngrade(*level)));
     let (changed, outcome) =
         successes(admin.update_features(up.chain(down)).validate_only(args.dry_run).await?);
     if changed.is_empty() {
         return Ok(outcome);
     }
-    let rows = changed.iter().map(|(name, ())| json!({ "feature": name, "changed": !args.dry_run }));
+    let rows =
+        changed.iter().map(|(name, ())| json!({ "feature": name, "changed": !args.dry_run }));
     print_rows(args.common.json, ["feature", "changed"], rows).and(Ok(outcome))
 }
 
@@ -63,7 +69,8 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
     // A mistyped topic must not look like an empty one.
     admin.describe_topics(&args.topic).await?.all()?;
     let (described, outcome) = successes(admin.describe_log_dirs(brokers).await?);
-    let dirs = described.iter().flat_map(|(broker, dirs)| dirs.iter().map(move |dir| (broker, dir)));
+    let dirs =
+        described.iter().flat_map(|(broker, dirs)| dirs.iter().map(move |dir| (broker, dir)));
     if args.topic.is_empty() && !args.all_topics {
         let rows = dirs.map(|(broker, dir)| {
             json!({
@@ -80,10 +87,9 @@ pub(crate) async fn log_dirs(admin: &Admin, args: &LogDirsArgs) -> anyhow::Resul
         return print_rows(args.common.json, columns, rows).and(Ok(outcome));
     }
     let rows = dirs.flat_map(|(broker, dir)| {
-        let logs = dir
-            .replicas
-            .iter()
-            .filter(|(at, _)| args.all_topics || args.topic.iter().any(|topic| **topic == *at.topic));
+        let logs = dir.replicas.iter().filter(|(at, _)| {
+            args.all_topics || args.topic.iter().any(|topic| **topic == *at.topic)
+        });
         logs.map(move |(at, log)| {
             json!({
                 "broker": broker,

@@ -47,7 +47,8 @@ async fn describe(
     let mut rows = Vec::new();
     for (resource, entries) in &described {
         let is_shown = |entry: &&ConfigEntry| {
-            shows_all || if is_overview { is_set_on(resource, entry.source) } else { !entry.is_default }
+            shows_all
+                || if is_overview { is_set_on(resource, entry.source) } else { !entry.is_default }
         };
         rows.extend(entries.iter().filter(is_shown).map(|entry| {
             let mut row = identify(resource);
@@ -80,7 +81,8 @@ fn identify(resource: &ConfigResource) -> Value {
 
 async fn alter(admin: &Admin, args: &AlterConfigsArgs) -> anyhow::Result<Outcome> {
     let alterations = args.resources.selected().into_iter().map(|resource| {
-        let mut all = args.delete.iter().fold(ConfigAlteration::new(resource), ConfigAlteration::delete);
+        let mut all =
+            args.delete.iter().fold(ConfigAlteration::new(resource), ConfigAlteration::delete);
         all = args.set.iter().fold(all, |all, one| all.set(&one.key, &one.value));
         all = args.append.iter().fold(all, |all, one| all.append(&one.key, &one.value));
         args.subtract.iter().fold(all, |all, one| all.subtract(&one.key, &one.value))
@@ -95,10 +97,13 @@ async fn alter(admin: &Admin, args: &AlterConfigsArgs) -> anyhow::Result<Outcome
 
 pub(crate) async fn alter_topic(admin: &Admin, args: &AlterTopicArgs) -> anyhow::Result<Outcome> {
     let resource = ConfigResource::topic(args.topic.as_str());
-    let deleted =
-        args.delete_config.iter().fold(ConfigAlteration::new(resource.clone()), ConfigAlteration::delete);
+    let deleted = args
+        .delete_config
+        .iter()
+        .fold(ConfigAlteration::new(resource.clone()), ConfigAlteration::delete);
     let settings = args.config.iter().fold(deleted, |all, one| all.set(&one.key, &one.value));
-    let settings = Some(settings).filter(|_| !args.config.is_empty() || !args.delete_config.is_empty());
+    let settings =
+        Some(settings).filter(|_| !args.config.is_empty() || !args.delete_config.is_empty());
     let partitions = args.partitions.map(|total| NewPartitions::new(args.topic.as_str(), total));
     // Check the settings first, so that a mistake in them adds no partitions.
     admin.incremental_alter_configs(settings.clone()).validate_only(true).await?.all()?;
@@ -107,7 +112,11 @@ pub(crate) async fn alter_topic(admin: &Admin, args: &AlterTopicArgs) -> anyhow:
     print_change(&resource, args.dry_run, args.common.json)
 }
 
-fn print_change(resource: &ConfigResource, is_dry_run: bool, is_json: bool) -> anyhow::Result<Outcome> {
+fn print_change(
+    resource: &ConfigResource,
+    is_dry_run: bool,
+    is_json: bool,
+) -> anyhow::Result<Outcome> {
     if !is_json {
         return print(&format!(
             "{} {resource}\n",

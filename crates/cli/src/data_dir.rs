@@ -22,11 +22,13 @@ pub(crate) fn mark_secured(dir: &Path, is_secured: bool) -> anyhow::Result<()> {
     changed.with_context(|| format!("cannot change {}", path.display()))
 }
 
-/// The broker that a command starts for itself is open to all users of the machine, so it must not serve secured data.
+/// The broker that a command starts for itself is open to all users of the machine, so it must not
+/// serve secured data.
 pub(crate) fn refuse_secured(dir: &Path) -> anyhow::Result<()> {
     ensure!(
         !dir.join(SECURED_FILE).exists() || running(dir).is_some(),
-        "the secured broker on {0} is not running: start it with `milena broker --data {0}` and its settings",
+        "the secured broker on {0} is not running: start it with `milena broker --data {0}` and \
+         its settings",
         dir.display()
     );
     Ok(())
@@ -37,15 +39,16 @@ pub(crate) fn foreign_file_error(error: &dyn std::error::Error) -> anyhow::Error
     anyhow!("{error}; choose a new directory with --data")
 }
 
-/// Rejects symbolic links. The default data directory can be part of a cloned repository. A link in it would let the broker overwrite any
-/// file of the user.
+/// Rejects symbolic links. The default data directory can be part of a cloned repository. A link in
+/// it would let the broker overwrite any file of the user.
 pub(crate) fn refuse_links(dir: &Path) -> anyhow::Result<()> {
     if dir == Path::new(DEFAULT)
         && running(dir).is_none()
         && let Some(link) = find_link(Path::new(DEFAULT))
     {
         bail!(
-            "{} is a symbolic link: if you trust this data directory, name it with `--data .milena`",
+            "{} is a symbolic link: if you trust this data directory, name it with `--data \
+             .milena`",
             link.display()
         );
     }

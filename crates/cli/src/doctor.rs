@@ -19,9 +19,12 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
         // Starting the embedded broker would change its directory.
         let Some(broker) = milena_broker::discovery::running(&global.data) else {
             let dir = global.data.display();
-            anyhow::bail!("no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE");
+            anyhow::bail!(
+                "no broker runs on {dir}: specify a cluster with -b HOST:PORT or -F FILE"
+            );
         };
-        // Other commands would find the brokers even if they advertise a wrong address. The doctor must see what other clients see.
+        // Other commands would find the brokers even if they advertise a wrong address. The doctor
+        // must see what other clients see.
         global.set_bootstrap(broker.bootstrap);
     }
     let report = Cluster::with(&global, async |cluster| {
@@ -29,13 +32,19 @@ pub(crate) async fn run(global: &Global, args: &DoctorArgs) -> anyhow::Result<Ou
         doctor.topics(&args.topics).groups(&args.groups).run().await.map_err(client::usage)
     })
     .await?;
-    print(&if args.json { serde_json::to_string(&report)? + "\n" } else { printable(&render(&report)) })?;
+    print(&if args.json {
+        serde_json::to_string(&report)? + "\n"
+    } else {
+        printable(&render(&report))
+    })?;
     Ok(if report.has_fault() { Outcome::Failed } else { Outcome::Done })
 }
 
 /// Whether a command has failed because it could not connect or log in, or got no response in time.
 pub(crate) fn can_explain(error: &anyhow::Error) -> bool {
-    error.chain().filter_map(|cause| cause.downcast_ref::<milena::Error>()).any(|error| match error.kind() {
+    error.chain().filter_map(|cause| cause.downcast_ref::<milena::Error>()).any(|error| match error
+        .kind()
+    {
         ErrorKind::Unreachable | ErrorKind::NotAuthenticated => true,
         // With an error code, a broker has responded and has named the cause.
         ErrorKind::Timeout => error.code().is_none(),
@@ -65,8 +74,10 @@ fn render(report: &Report) -> String {
     for skipped in &report.skipped {
         text += &paragraph("SKIPPED", &format!("{}: {}", skipped.check, skipped.reason));
     }
-    let faults = report.findings.iter().filter(|finding| finding.severity == Severity::Fault).count();
-    let cluster = report.cluster_id.as_ref().map(|id| format!("cluster {id}, ")).unwrap_or_default();
+    let faults =
+        report.findings.iter().filter(|finding| finding.severity == Severity::Fault).count();
+    let cluster =
+        report.cluster_id.as_ref().map(|id| format!("cluster {id}, ")).unwrap_or_default();
     text += &format!(
         "{cluster}brokers: {}, partitions: {}, faults: {faults}, advice: {}, skipped: {}\n",
         report.brokers,
@@ -81,7 +92,8 @@ fn render(report: &Report) -> String {
     text
 }
 
-/// Returns what the exit code says nothing about: the checks without a result, and the clients that the user has not described.
+/// Returns what the exit code says nothing about: the checks without a result, and the clients that
+/// the user has not described.
 fn unchecked(report: &Report) -> Vec<&str> {
     let mut unchecked = Vec::from_iter(report.skipped.iter().map(|skipped| skipped.check.as_str()));
     if report.topics.is_empty() {
@@ -99,7 +111,8 @@ fn unchecked(report: &Report) -> Vec<&str> {
 fn row(endpoint: &Endpoint, report: &Report) -> [String; 8] {
     let has_several_ips =
         report.endpoints.iter().filter(|other| other.address == endpoint.address).count() > 1;
-    let ip = endpoint.ip.filter(|_| has_several_ips).map(|ip| format!(" [{ip}]")).unwrap_or_default();
+    let ip =
+        endpoint.ip.filter(|_| has_several_ips).map(|ip| format!(" [{ip}]")).unwrap_or_default();
     let broker = format!("broker {}", node_list(&endpoint.advertised_by));
     let role = match (endpoint.is_bootstrap, endpoint.advertised_by.is_empty()) {
         (true, true) => "bootstrap".to_owned(),

@@ -1,6 +1,7 @@
 //! Ends a command early if nothing listens at the addresses of `-b`.
 //!
-//! The clients retry for 60 s, which suits a service. For a person at a terminal, a refused connection almost always means a wrong address.
+//! The clients retry for 60 s, which suits a service. For a person at a terminal, a refused
+//! connection almost always means a wrong address.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,14 +23,17 @@ pub(crate) struct EarlyExit {
 }
 
 impl EarlyExit {
-    /// Makes the command wait for its whole timeout, for example in a script that runs while Kafka starts.
+    /// Makes the command wait for its whole timeout, for example in a script that runs while Kafka
+    /// starts.
     pub(crate) fn disable(&self) {
         self.is_disabled.store(true, Ordering::Relaxed);
     }
 
-    /// Whether every bootstrap address has failed, and still rejects a new TCP connection or has no IP address.
+    /// Whether every bootstrap address has failed, and still rejects a new TCP connection or has no
+    /// IP address.
     ///
-    /// The client's failures alone are not enough: they may be outdated, or come from a broker that has closed an open connection.
+    /// The client's failures alone are not enough: they may be outdated, or come from a broker that
+    /// has closed an open connection.
     pub(crate) async fn applies_to(&self, view: &MetadataView) -> bool {
         if self.is_disabled.load(Ordering::Relaxed)
             || view.connection_failures.len() < view.cluster.nodes().len()
@@ -51,7 +55,10 @@ impl EarlyExit {
     }
 
     /// Runs a command until it ends or the exit is triggered.
-    pub(crate) async fn run<T>(&self, command: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    pub(crate) async fn run<T>(
+        &self,
+        command: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
         tokio::select! {
             result = command => result,
             reason = self.reason.wait() => Err(milena::Error::new(ErrorKind::Unreachable, reason.as_str()).into()),

@@ -24,7 +24,8 @@ impl FeedReader for FeedLines {
         args: &CheckArgs,
         lines_before: &mut u64,
     ) -> anyhow::Result<FeedFile> {
-        let text = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let text =
+            std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
         let schema = |files: &[(String, PathBuf)]| {
             files
                 .iter()
@@ -43,11 +44,13 @@ impl FeedReader for FeedLines {
         let local = |schema: &Option<ParsedSchema>| {
             schema.clone().map(|schema| JsonEncoder::local(schema, None)).transpose()
         };
-        let mut encoder = RecordEncoder::with_encoders(local(&file.key_schema)?, local(&file.value_schema)?);
+        let mut encoder =
+            RecordEncoder::with_encoders(local(&file.key_schema)?, local(&file.value_schema)?);
         let lines = text.strip_suffix(b"\n").unwrap_or(&text).split(|byte| *byte == b'\n');
         let lines = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line));
-        let format =
-            args.feed_format.unwrap_or_else(|| detect_format(lines.clone().find(|line| !line.is_empty())));
+        let format = args
+            .feed_format
+            .unwrap_or_else(|| detect_format(lines.clone().find(|line| !line.is_empty())));
         let separator = args.key_separator.as_deref();
         for (line, number) in lines.zip(1_u64..) {
             *lines_before += 1;
@@ -89,29 +92,48 @@ impl FeedReader for FeedLines {
     }
 }
 
-/// The timestamp of the line is not used, because the topic's retention would delete an old record during a run.
+/// The timestamp of the line is not used, because the topic's retention would delete an old record
+/// during a run.
 fn parse_record(file: &FeedFile, line: &[u8]) -> anyhow::Result<(NewRecord, Option<i32>)> {
-    let format = LineFormat::Json.with_schemas(file.key_schema.is_some(), file.value_schema.is_some());
+    let format =
+        LineFormat::Json.with_schemas(file.key_schema.is_some(), file.value_schema.is_some());
     let option_for = |part| if part == "key" { "--feed-key-schema" } else { "--feed-schema" };
-    let LineRecord { key, value, headers, partition, .. } = format.parse(line).map_err(|error| match error {
-        LineError::NeedsSchema(part) => {
-            anyhow!("the {part} was decoded with a schema: add --schema-registry and {} {}=FILE", option_for(part), file.topic)
-        }
-        LineError::NeedsJson(part) => {
-            anyhow!("the {part} is bytes, but {} needs JSON: take the sample with --schema-registry URL", option_for(part))
-        }
-        LineError::NotRecord(error) => {
-            anyhow!("not a record as `milena consume --json` prints it ({error}). If the lines are values, add --feed-format values")
-        }
-        error => error.into(),
-    })?;
+    let LineRecord { key, value, headers, partition, .. } =
+        format.parse(line).map_err(|error| match error {
+            LineError::NeedsSchema(part) => {
+                anyhow!(
+                    "the {part} was decoded with a schema: add --schema-registry and {} {}=FILE",
+                    option_for(part),
+                    file.topic
+                )
+            }
+            LineError::NeedsJson(part) => {
+                anyhow!(
+                    "the {part} is bytes, but {} needs JSON: take the sample with \
+                --schema-registry URL",
+                    option_for(part)
+                )
+            }
+            LineError::NotRecord(error) => {
+                anyhow!(
+                    "not a record as `milena consume --json` prints it ({error}). If the lines are \
+                values, add --feed-format values"
+                )
+            }
+            error => error.into(),
+        })?;
     let own = |bytes: Option<Cow<'_, [u8]>>| bytes.map(|bytes| bytes.into_owned().into());
-    let headers = headers.into_iter().map(|header| (header.key.into_owned(), own(header.value))).collect();
+    let headers =
+        headers.into_iter().map(|header| (header.key.into_owned(), own(header.value))).collect();
     Ok((NewRecord { key: own(key), value: own(value), headers, timestamp: None }, partition))
 }
 
 fn detect_format(first_line: Option<&[u8]>) -> FeedFormat {
-    if first_line.is_some_and(looks_like_a_record) { FeedFormat::Records } else { FeedFormat::Values }
+    if first_line.is_some_and(looks_like_a_record) {
+        FeedFormat::Records
+    } else {
+        FeedFormat::Values
+    }
 }
 
 fn parse_value(line: &[u8], separator: Option<&str>, number: u64) -> NewRecord {
@@ -124,8 +146,10 @@ fn parse_value(line: &[u8], separator: Option<&str>, number: u64) -> NewRecord {
 }
 
 fn encode(encoder: &mut RecordEncoder, record: &NewRecord) -> Result<NewRecord, LineError> {
-    let (key, value) = (record.key.as_deref().map(Cow::Borrowed), record.value.as_deref().map(Cow::Borrowed));
-    let headers = record.headers.iter().filter(|(name, _)| !encoder.replaces_header(name)).cloned().collect();
+    let (key, value) =
+        (record.key.as_deref().map(Cow::Borrowed), record.value.as_deref().map(Cow::Borrowed));
+    let headers =
+        record.headers.iter().filter(|(name, _)| !encoder.replaces_header(name)).cloned().collect();
     let line = LineRecord { key, value, ..LineRecord::default() };
     let (key, value) = encoder.encode(&line)?;
     let own = |bytes: Option<&[u8]>| bytes.map(|bytes| bytes.to_vec().into());
@@ -152,9 +176,13 @@ mod tests {
     #[test]
     fn check_15_lines_without_a_key_get_unique_ones() {
         let mut lines_before = 0;
-        let mut records = |options| read("a\r\n\nk:b:c\n", options, &mut lines_before).unwrap().records;
+        let mut records =
+            |options| read("a\r\n\nk:b:c\n", options, &mut lines_before).unwrap().records;
         assert_eq!(records(""), [NewRecord::new("1", "a"), NewRecord::new("3", "k:b:c")]);
-        assert_eq!(records("--key-separator :"), [NewRecord::new("4", "a"), NewRecord::new("k", "b:c")]);
+        assert_eq!(
+            records("--key-separator :"),
+            [NewRecord::new("4", "a"), NewRecord::new("k", "b:c")]
+        );
     }
 
     #[test]
@@ -169,20 +197,29 @@ mod tests {
             [tombstone, NewRecord { value: Some(vec![0xfe].into()), ..NewRecord::default() }]
         );
         assert_eq!(file.partition_of(1, &file.records[1], 3), 1);
-        assert_eq!(read(sample, "--feed-format values", &mut 0).unwrap().records[0].key, Some("1".into()));
+        assert_eq!(
+            read(sample, "--feed-format values", &mut 0).unwrap().records[0].key,
+            Some("1".into())
+        );
     }
 
     #[test]
     fn check_37_value_with_a_payload_is_a_record_only_on_request() {
         let line = r#"{"key":"k","payload":"v"}"#;
         assert_eq!(read(line, "", &mut 0).unwrap().records, [NewRecord::new("1", line)]);
-        assert_eq!(read(line, "--feed-format records", &mut 0).unwrap().records, [NewRecord::new("k", "v")]);
+        assert_eq!(
+            read(line, "--feed-format records", &mut 0).unwrap().records,
+            [NewRecord::new("k", "v")]
+        );
     }
 
     #[test]
     fn check_37_decoded_key_without_a_schema_names_its_option() {
         let line = r#"{"tstype":"create","key":{"id":1},"key_encoding":"json","payload":"v"}"#;
         let error = crate::in_one_line(&read(line, "", &mut 0).unwrap_err());
-        assert!(error.starts_with("line 1 of") && error.ends_with("--feed-key-schema t=FILE"), "{error}");
+        assert!(
+            error.starts_with("line 1 of") && error.ends_with("--feed-key-schema t=FILE"),
+            "{error}"
+        );
     }
 }

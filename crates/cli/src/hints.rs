@@ -1,7 +1,8 @@
-//! Hints for arguments and input that are valid, but almost certainly a mistake (behaviour command_32).
+//! Hints for arguments and input that are valid, but almost certainly a mistake (behaviour
+//! command_32).
 //!
-//! The command still does what it was told, because a script may really mean it. So a hint must be rare for a correct command, and it says
-//! what will happen and what to write instead.
+//! The command still does what it was told, because a script may really mean it. So a hint must be
+//! rare for a correct command, and it says what will happen and what to write instead.
 
 use std::ops::Range;
 
@@ -36,19 +37,25 @@ pub(crate) fn for_arguments(command: &Command) -> Vec<String> {
     let texts = match command {
         Command::Produce(args) => args.headers.iter().filter_map(check_header).collect(),
         Command::Consume(args) => check_consume(args),
-        Command::Groups(GroupsCommand::Reset(args)) => Vec::from_iter(check_reset_target(args.to.target())),
+        Command::Groups(GroupsCommand::Reset(args)) => {
+            Vec::from_iter(check_reset_target(args.to.target()))
+        }
         Command::Topics(TopicsCommand::Create(args)) => {
             args.configs.iter().filter_map(check_duration).collect()
         }
         Command::Topics(TopicsCommand::Alter(args)) => {
             args.config.iter().filter_map(check_duration).collect()
         }
-        Command::Configs(ConfigsCommand::Alter(args)) => args.set.iter().filter_map(check_duration).collect(),
+        Command::Configs(ConfigsCommand::Alter(args)) => {
+            args.set.iter().filter_map(check_duration).collect()
+        }
         Command::Transactions(TransactionsCommand::List { pattern: Some(pattern), .. }) => {
             Vec::from_iter(check_pattern(pattern))
         }
         Command::Acls(AclsCommand::Add(args)) => check_acls(args),
-        Command::Users(UsersCommand::Add { user, .. }) => Vec::from_iter(check_user_name(&user.name)),
+        Command::Users(UsersCommand::Add { user, .. }) => {
+            Vec::from_iter(check_user_name(&user.name))
+        }
         _ => Vec::new(),
     };
     texts.iter().map(|text| hint(text)).collect()
@@ -56,12 +63,14 @@ pub(crate) fn for_arguments(command: &Command) -> Vec<String> {
 
 /// A header can hold a token, so the hint does not repeat it.
 fn check_header(header: &HeaderArg) -> Option<String> {
-    // A key such as `ce:id` is fine. But in `Authorization: Basic YWI=`, the first `=` belongs to the value.
+    // A key such as `ce:id` is fine. But in `Authorization: Basic YWI=`, the first `=` belongs to
+    // the value.
     let is_value_in_key =
         header.key.contains(':') && (header.value.is_none() || header.key.contains([' ', '/']));
     if is_value_in_key {
         return Some(
-            "`:` does not end the key of a header, and becomes a part of it: write -H KEY=VALUE".to_owned(),
+            "`:` does not end the key of a header, and becomes a part of it: write -H KEY=VALUE"
+                .to_owned(),
         );
     }
 
@@ -69,8 +78,8 @@ fn check_header(header: &HeaderArg) -> Option<String> {
     let (first, rest) = header.value.as_ref()?.split_once(',')?;
     let (next_key, _) = rest.split_once('=')?;
     let is_second_header = !first.contains('=') && !next_key.contains(['/', ';']);
-    let text =
-        "a comma does not separate headers, and becomes a part of the value: repeat -H for each header";
+    let text = "a comma does not separate headers, and becomes a part of the value: repeat -H for \
+        each header";
     is_second_header.then(|| text.to_owned())
 }
 
@@ -81,15 +90,20 @@ fn check_consume(args: &ConsumeArgs) -> Vec<String> {
             Some(StartAt::Timestamp(date)) if DATES_WITHOUT_DASHES.contains(&date) => {
                 let (year, month, day) = (date / 10_000, date / 100 % 100, date % 100);
                 texts.push(format!(
-                    "@{date} is in milliseconds since 1970: for a date, write @{year}-{month:02}-{day:02}"
+                    "@{date} is in milliseconds since 1970: for a date, write \
+                     @{year}-{month:02}-{day:02}"
                 ));
             }
             Some(StartAt::Timestamp(year)) if YEARS.contains(&year) => {
-                texts.push(format!("@{year} is in milliseconds since 1970: for a year, write @{year}-01-01"));
+                texts.push(format!(
+                    "@{year} is in milliseconds since 1970: for a year, write @{year}-01-01"
+                ));
             }
             Some(StartAt::Timestamp(millis)) => texts.extend(check_timestamp(millis)),
             Some(StartAt::Offset(offset)) if PLAUSIBLE_TIMESTAMPS.contains(&offset) => {
-                texts.push(format!("{offset} is taken as an offset: for a timestamp, write @{offset}"));
+                texts.push(format!(
+                    "{offset} is taken as an offset: for a timestamp, write @{offset}"
+                ));
             }
             _ => {}
         }
@@ -118,7 +132,8 @@ fn check_timestamp(millis: i64) -> Option<String> {
     .find(|(_, meant)| PLAUSIBLE_TIMESTAMPS.contains(meant))?;
     let time = Timestamp::from_millisecond(meant).ok()?;
     Some(format!(
-        "the timestamp {millis} looks like {unit}, but Kafka counts milliseconds: for {time}, write {meant}"
+        "the timestamp {millis} looks like {unit}, but Kafka counts milliseconds: for {time}, \
+         write {meant}"
     ))
 }
 
@@ -127,14 +142,16 @@ fn check_reset_target(target: ResetTarget) -> Option<String> {
         ResetTarget::Offset(offset) if PLAUSIBLE_TIMESTAMPS.contains(&offset) => {
             let time = Timestamp::from_millisecond(offset).ok()?;
             Some(format!(
-                "{offset} is taken as an offset, which means the end of the log: for a time, write --to-datetime {time}"
+                "{offset} is taken as an offset, which means the end of the log: for a time, \
+                 write --to-datetime {time}"
             ))
         }
         _ => None,
     }
 }
 
-/// Finds whole hours or days in seconds. As a retention, 604800 deletes the records after ten minutes instead of a week.
+/// Finds whole hours or days in seconds. As a retention, 604800 deletes the records after ten
+/// minutes instead of a week.
 fn check_duration(setting: &Property) -> Option<String> {
     const HOUR: u32 = 3_600;
     const DAY: u32 = 24 * HOUR;
@@ -154,9 +171,10 @@ fn check_duration(setting: &Property) -> Option<String> {
 fn check_pattern(pattern: &str) -> Option<String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     let bytes = pattern.as_bytes();
-    let is_glob =
-        !pattern.contains('\\') && bytes.windows(2).any(|pair| is_plain(pair[0]) && pair[1] == b'*');
-    let text = "--pattern is a regular expression, in which `*` repeats the character before it: for any text, write `.*`";
+    let is_glob = !pattern.contains('\\')
+        && bytes.windows(2).any(|pair| is_plain(pair[0]) && pair[1] == b'*');
+    let text = "--pattern is a regular expression, in which `*` repeats the character before it: \
+        for any text, write `.*`";
     is_glob.then(|| text.to_owned())
 }
 
@@ -165,14 +183,18 @@ fn check_acls(args: &AclArgs) -> Vec<String> {
     for principal in args.allow_principal.iter().chain(&args.deny_principal) {
         if !principal.starts_with("User:") {
             texts.push(format!(
-                "{principal} matches no user of a standard cluster: their principals start with `User:`"
+                "{principal} matches no user of a standard cluster: their principals start with \
+                 `User:`"
             ));
         }
     }
 
     for pattern in args.resources.patterns(args.prefixed) {
         if let Some(prefix) = pattern.name.strip_suffix('*').filter(|prefix| !prefix.is_empty()) {
-            texts.push(format!("`*` is a wildcard only on its own: for all names with this start, write `{prefix}` and --prefixed"));
+            texts.push(format!(
+                "`*` is a wildcard only on its own: for all names with this start, write \
+                `{prefix}` and --prefixed"
+            ));
         }
     }
     texts
@@ -180,10 +202,13 @@ fn check_acls(args: &AclArgs) -> Vec<String> {
 
 fn check_user_name(name: &str) -> Option<String> {
     let name = name.strip_prefix("User:")?;
-    Some(format!("`User:` becomes a part of this name; for the principal User:{name}, add the user {name}"))
+    Some(format!(
+        "`User:` becomes a part of this name; for the principal User:{name}, add the user {name}"
+    ))
 }
 
-/// Looks for signs that the options of `milena produce` do not fit its input. It gives at most one hint, and then costs nothing.
+/// Looks for signs that the options of `milena produce` do not fit its input. It gives at most one
+/// hint, and then costs nothing.
 #[derive(Debug, Default)]
 pub(crate) struct InputHints {
     lines_without_separator: u64,
@@ -214,17 +239,21 @@ impl InputHints {
                         separator,
                     ))
                 } else {
-                    let is_object =
-                        line.starts_with(b"{") && serde_json::from_slice::<IgnoredAny>(line).is_ok();
-                    let text = "-K cuts the JSON object of a line in two: to use one of its fields as the key, write --json-key FIELD";
+                    let is_object = line.starts_with(b"{")
+                        && serde_json::from_slice::<IgnoredAny>(line).is_ok();
+                    let text = "-K cuts the JSON object of a line in two: to use one of its \
+                        fields as the key, write --json-key FIELD";
                     is_object.then(|| text.to_owned())
                 }
             }
             LineFormat::Text { .. } => {
-                let text = "the lines look like the output of `consume --json`, but are sent as values: to copy the records, add --json";
+                let text = "the lines look like the output of `consume --json`, but are sent as \
+                    values: to copy the records, add --json";
                 looks_like_a_record(line).then(|| text.to_owned())
             }
-            LineFormat::Json | LineFormat::JsonWithSchemas { .. } => check_timestamp(record.timestamp?),
+            LineFormat::Json | LineFormat::JsonWithSchemas { .. } => {
+                check_timestamp(record.timestamp?)
+            }
         };
         self.is_done = true;
         text.as_deref().map(hint)

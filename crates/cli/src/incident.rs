@@ -1,4 +1,5 @@
-//! `milena incident`: plays the incident of the crate `milena-incident` in the terminal, or for the page of `milena ui`.
+//! `milena incident`: plays the incident of the crate `milena-incident` in the terminal, or for the
+//! page of `milena ui`.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -28,7 +29,10 @@ pub(crate) async fn run(global: &Global, args: &IncidentArgs) -> Result<Outcome>
 }
 
 /// Plays the incident for `milena ui`, on a cluster of its own. Blocks, and returns the plot.
-pub(crate) fn play_for_page(speed: u32, show: &dyn Fn(&IncidentProgress)) -> Result<String, String> {
+pub(crate) fn play_for_page(
+    speed: u32,
+    show: &dyn Fn(&IncidentProgress),
+) -> Result<String, String> {
     let played = tokio::runtime::Handle::current().block_on(async {
         let args = IncidentArgs::at_speed(speed)?;
         let mut cluster = IncidentCluster::embedded(&args).await?;
@@ -58,13 +62,13 @@ fn check(args: &IncidentArgs) -> Result<()> {
 async fn open_cluster(global: &Global, args: &IncidentArgs) -> Result<IncidentCluster> {
     match (global.bootstrap(), &args.fault) {
         (Some(bootstrap), Some(fault)) => {
-            let admin =
-                IncidentCluster::remote_admin(bootstrap).map_err(|error| usage_error(error.to_string()))?;
+            let admin = IncidentCluster::remote_admin(bootstrap)
+                .map_err(|error| usage_error(error.to_string()))?;
             IncidentCluster::remote(admin, bootstrap, fault, args).await
         }
         (Some(_), None) => Err(usage_error(
-            "-b needs --fault COMMAND, which stops the host of one of these brokers. (Without -b, the command starts \
-             its own cluster.)",
+            "-b needs --fault COMMAND, which stops the host of one of these brokers. (Without -b, \
+             the command starts its own cluster.)",
         )),
         (None, Some(_)) => Err(usage_error("--fault needs the cluster that it affects: add -b")),
         (None, None) => IncidentCluster::embedded(args).await,
@@ -74,7 +78,8 @@ async fn open_cluster(global: &Global, args: &IncidentArgs) -> Result<IncidentCl
 async fn play_in_terminal(cluster: &mut IncidentCluster, args: &IncidentArgs) -> Result<()> {
     let mut out = Sink::stdout();
     let svg = play(cluster, args, &mut out).await?;
-    std::fs::write(&args.svg, svg).with_context(|| format!("cannot write {}", args.svg.display()))?;
+    std::fs::write(&args.svg, svg)
+        .with_context(|| format!("cannot write {}", args.svg.display()))?;
     out.show_text(&format!("The plot is in {}\n", args.svg.display()))
 }
 

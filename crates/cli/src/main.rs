@@ -1,8 +1,9 @@
 //! The `milena` command.
 //!
-//! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each command has its own module: [`produce`],
-//! [`consume`], [`topics`], [`groups`], [`acls`], [`quotas`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`check`],
-//! [`incident`], [`doctor`], [`schemas_cmd`].
+//! Start with [`args`] (the command line) and [`cluster`] (the cluster that a command uses). Each
+//! command has its own module: [`produce`], [`consume`], [`topics`], [`groups`], [`acls`],
+//! [`quotas`], [`metadata_cmd`], [`broker_cmd`], [`cluster_cmd`], [`check`], [`incident`],
+//! [`doctor`], [`schemas_cmd`].
 #![forbid(unsafe_code)]
 
 mod acls;
@@ -73,7 +74,8 @@ pub(crate) enum Outcome {
     Done,
     /// Some records have failed. The command has printed the reasons.
     Failed,
-    /// A check has no verdict: the scenarios could not test a client, evidence is missing, or the registry has failed.
+    /// A check has no verdict: the scenarios could not test a client, evidence is missing, or the
+    /// registry has failed.
     NotTested,
     /// The command was stopped by Ctrl-C, SIGTERM or SIGHUP before it was done.
     Interrupted,
@@ -99,7 +101,11 @@ fn main() -> ExitCode {
         Ok(Outcome::Interrupted) => ExitCode::from(130),
         Err(error) => {
             let text = in_one_line(&error);
-            say(&if doctor::can_explain(&error) { format!("{text}; {}", silence::SEE_DOCTOR) } else { text });
+            say(&if doctor::can_explain(&error) {
+                format!("{text}; {}", silence::SEE_DOCTOR)
+            } else {
+                text
+            });
             ExitCode::from(if error.is::<UsageError>() { 2 } else { 1 })
         }
     }
@@ -138,9 +144,12 @@ async fn run(cli: Cli) -> anyhow::Result<Outcome> {
             .await
         }
         Command::LogDirs(args) => {
-            client::with_existing_cluster(&global, Access::Read, &args.common.properties, async |admin| {
-                cluster_info::log_dirs(admin, &args).await
-            })
+            client::with_existing_cluster(
+                &global,
+                Access::Read,
+                &args.common.properties,
+                async |admin| cluster_info::log_dirs(admin, &args).await,
+            )
             .await
         }
         Command::Acls(command) => acls::run(&global, &command).await,
@@ -188,7 +197,9 @@ pub(crate) fn say(text: &str) {
 
 fn init_log(cli: &Cli) {
     let default = match (&cli.command, &cli.global) {
-        (_, Global { verbose: true, .. }) => "info,milena=debug,milena_core=debug,milena_broker=debug",
+        (_, Global { verbose: true, .. }) => {
+            "info,milena=debug,milena_core=debug,milena_broker=debug"
+        }
         (Command::Broker(_), _) => "info",
         // The report tells what the faults have caused.
         (Command::Check(_), _) => "error",
@@ -196,7 +207,8 @@ fn init_log(cli: &Cli) {
         (Command::Ui(_), _) => {
             "error,milena::security=warn,milena_storage=warn,milena_broker::node::remembered_settings=warn"
         }
-        // Only the log reports truncated logs of the embedded broker, retries without an end, resets and missing topics.
+        // Only the log reports truncated logs of the embedded broker, retries without an end,
+        // resets and missing topics.
         _ => {
             "error,milena::security=warn,milena_storage=warn,milena_core::warnings=warn,milena_core::consumer=warn,\
              milena_broker::node::remembered_settings=warn"
@@ -205,7 +217,10 @@ fn init_log(cli: &Cli) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(default));
     let initial = filter.to_string();
     // Ignore errors: if the terminal is closed, reporting the error would panic.
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(output::stderr);
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_ansi(false)
+        .with_writer(output::stderr);
     let log = log.log_internal_errors(false).with_filter_reloading();
     let handle = log.reload_handle();
     log.finish().with(SecurityWarningsOnce::default()).init();
@@ -220,8 +235,9 @@ mod tests {
 
     #[test]
     fn repeated_cause_is_printed_once() {
-        let error =
-            anyhow::anyhow!("the disk is full").context("x.log: the disk is full").context("cannot write");
+        let error = anyhow::anyhow!("the disk is full")
+            .context("x.log: the disk is full")
+            .context("cannot write");
         assert_eq!(in_one_line(&error), "cannot write: x.log: the disk is full");
     }
 }

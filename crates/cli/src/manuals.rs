@@ -34,7 +34,8 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     let mut page = Vec::new();
     man.render(&mut page)?;
     // The examples are a table, so `man` must not fill their lines.
-    let page = String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n.nf\n");
+    let page =
+        String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:\n", ".SH EXAMPLES\n.nf\n");
     fs::write(dir.join(man.get_filename()), page)?;
     command.get_subcommands().try_for_each(|command| write_pages(command, dir))
 }

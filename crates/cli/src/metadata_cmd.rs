@@ -4,7 +4,9 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
-use milena::metadata::{Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport};
+use milena::metadata::{
+    Cluster as View, MetadataView, MetadataWatch, PartitionInfo, RefreshReport,
+};
 use milena::{Admin, ErrorKind};
 use serde_json::{Value, json};
 
@@ -36,7 +38,11 @@ pub(crate) async fn run(global: &Global, args: &MetadataArgs) -> anyhow::Result<
     .await
 }
 
-async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) -> anyhow::Result<()> {
+async fn show(
+    admin: &Admin,
+    args: &MetadataArgs,
+    metadata_timeout: Duration,
+) -> anyhow::Result<()> {
     let metadata = admin.metadata();
     metadata.refresh();
     if args.watch {
@@ -45,12 +51,16 @@ async fn show(admin: &Admin, args: &MetadataArgs, metadata_timeout: Duration) ->
     let view = tokio::time::timeout(metadata_timeout, metadata.changed(0)).await.map_err(|_| {
         let failure = metadata.view().last_failure.clone();
         let cause = failure.map_or_else(String::new, |cause| format!(": {cause}"));
-        let text =
-            format!("no broker has returned metadata within {} ms{cause}", metadata_timeout.as_millis());
+        let text = format!(
+            "no broker has returned metadata within {} ms{cause}",
+            metadata_timeout.as_millis()
+        );
         milena::Error::new(ErrorKind::Unreachable, text)
     })?;
     if let Some(missing) = args.topics.iter().find(|topic| view.cluster.topic(topic).is_none()) {
-        return Err(anyhow!("there is no topic {missing}. `milena topics list` shows the existing ones"));
+        return Err(anyhow!(
+            "there is no topic {missing}. `milena topics list` shows the existing ones"
+        ));
     }
     let age = metadata.age(&view);
     let mut out = Sink::stdout();
@@ -146,7 +156,13 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
     let rows = cluster.nodes().map(|node| {
         let role = if controller == Some(node.id) { "controller" } else { "" };
         let rack = node.rack.as_deref().unwrap_or_default();
-        [node.id.to_string(), node.host.to_string(), node.port.to_string(), rack.to_owned(), role.to_owned()]
+        [
+            node.id.to_string(),
+            node.host.to_string(),
+            node.port.to_string(),
+            rack.to_owned(),
+            role.to_owned(),
+        ]
     });
     let nodes = table(columns, rows);
     let columns = [
@@ -179,8 +195,12 @@ fn tables(cluster: &View, args: &MetadataArgs) -> String {
 }
 
 /// The partitions of the selected topics.
-fn partitions<'a>(cluster: &'a View, args: &'a MetadataArgs) -> impl Iterator<Item = &'a PartitionInfo> {
-    let wanted = |name: &str| args.topics.is_empty() || args.topics.iter().any(|topic| topic == name);
+fn partitions<'a>(
+    cluster: &'a View,
+    args: &'a MetadataArgs,
+) -> impl Iterator<Item = &'a PartitionInfo> {
+    let wanted =
+        |name: &str| args.topics.is_empty() || args.topics.iter().any(|topic| topic == name);
     cluster.topics().filter(move |topic| wanted(&topic.name)).flat_map(|topic| &topic.partitions)
 }
 
@@ -189,7 +209,8 @@ fn as_json(view: &MetadataView, age: Duration, args: &MetadataArgs) -> Value {
     let nodes = cluster.nodes().map(
         |node| json!({ "id": node.id, "host": &*node.host, "port": node.port, "rack": node.rack.as_deref() }),
     );
-    let wanted = |name: &str| args.topics.is_empty() || args.topics.iter().any(|topic| topic == name);
+    let wanted =
+        |name: &str| args.topics.is_empty() || args.topics.iter().any(|topic| topic == name);
     let topics = cluster.topics().filter(|topic| wanted(&topic.name)).map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             json!({

@@ -13,7 +13,8 @@ use crate::client::topic_error;
 /// An offset for each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
-/// Returns offsets in the logs. A partition without a record at the requested time or later is left out.
+/// Returns offsets in the logs. A partition without a record at the requested time or later is left
+/// out.
 ///
 /// # Errors
 /// The first error of a partition.
@@ -22,8 +23,10 @@ pub(crate) async fn list_offsets(
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> milena::Result<Offsets> {
-    let found =
-        admin.list_offsets(partitions.iter().map(|partition| (partition.clone(), spec))).await?.all()?;
+    let found = admin
+        .list_offsets(partitions.iter().map(|partition| (partition.clone(), spec)))
+        .await?
+        .all()?;
     Ok(partitions
         .iter()
         .zip(found)
@@ -31,7 +34,8 @@ pub(crate) async fn list_offsets(
         .collect())
 }
 
-/// Returns the log start offset and the high watermark of each partition, in the order of `partitions`.
+/// Returns the log start offset and the high watermark of each partition, in the order of
+/// `partitions`.
 ///
 /// # Errors
 /// The first error of a partition.
@@ -49,7 +53,10 @@ pub(crate) async fn log_ranges(
 }
 
 pub(crate) fn partitions_of(topic: &TopicDescription) -> impl Iterator<Item = TopicPartition> {
-    topic.partitions.iter().map(|partition| TopicPartition::new(topic.name.as_str(), partition.partition))
+    topic
+        .partitions
+        .iter()
+        .map(|partition| TopicPartition::new(topic.name.as_str(), partition.partition))
 }
 
 /// Returns the selected partitions, sorted and each once.
@@ -71,7 +78,10 @@ pub(crate) async fn select_partitions(
         let count = topics[topic].partitions.len();
         for id in ids {
             let exists = usize::try_from(*id).is_ok_and(|id| id < count);
-            ensure!(exists, "topic {topic} has no partition {id}: it has the partitions [0, {count})");
+            ensure!(
+                exists,
+                "topic {topic} has no partition {id}: it has the partitions [0, {count})"
+            );
             selected.insert(TopicPartition::new(topic.as_str(), *id));
         }
     }

@@ -26,15 +26,20 @@ pub(crate) async fn run(global: &Global, command: QuotasCommand) -> anyhow::Resu
         }
         QuotasCommand::Set { clients, quotas } => {
             let empty = QuotaAlteration::new(clients.entity());
-            (clients, quotas.iter().fold(empty, |alteration, (key, rate)| alteration.set(key, *rate)))
+            (
+                clients,
+                quotas.iter().fold(empty, |alteration, (key, rate)| alteration.set(key, *rate)),
+            )
         }
-        QuotasCommand::Remove { clients, keys } => {
-            (clients, keys.iter().fold(QuotaAlteration::new(clients.entity()), QuotaAlteration::remove))
-        }
+        QuotasCommand::Remove { clients, keys } => (
+            clients,
+            keys.iter().fold(QuotaAlteration::new(clients.entity()), QuotaAlteration::remove),
+        ),
     };
     let entity = clients.entity();
     let alter = async |admin: &Admin| {
-        let altered = admin.alter_client_quotas([alteration]).await.and_then(milena::admin::PerItem::all);
+        let altered =
+            admin.alter_client_quotas([alteration]).await.and_then(milena::admin::PerItem::all);
         altered.with_context(|| format!("cannot change the quotas of {entity}"))?;
         print(&format!("changed the quotas of {entity}\n"))
     };
@@ -42,11 +47,14 @@ pub(crate) async fn run(global: &Global, command: QuotasCommand) -> anyhow::Resu
 }
 
 async fn list(admin: &Admin, args: &ListQuotasArgs) -> anyhow::Result<Outcome> {
-    let entities =
-        admin.describe_client_quotas(args.clients.entity()).await.context("cannot list the quotas")?;
+    let entities = admin
+        .describe_client_quotas(args.clients.entity())
+        .await
+        .context("cannot list the quotas")?;
     if args.json {
         return print_lines(entities.iter().map(|(entity, quotas)| {
-            let parts = entity.parts().map(|(entity_type, name)| (entity_type.to_owned(), json!(name)));
+            let parts =
+                entity.parts().map(|(entity_type, name)| (entity_type.to_owned(), json!(name)));
             json!({ "entity": parts.collect::<Map<_, _>>(), "quotas": quotas })
         }));
     }

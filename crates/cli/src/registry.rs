@@ -19,7 +19,8 @@ const URL: &str = "schema.registry.url";
 const CONNECTION_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The settings of the registry's client: those of `-F`, then those of `-X`, then `--schema-registry`.
+/// The settings of the registry's client: those of `-F`, then those of `-X`, then
+/// `--schema-registry`.
 pub(crate) struct RegistrySettings {
     settings: Vec<Property>,
     pub(crate) origin: UrlOrigin,
@@ -53,11 +54,12 @@ impl RegistrySettings {
         Self { settings: global.settings.of_registry().cloned().chain(given).collect(), origin }
     }
 
-    /// Uses the registry of a `milena broker --schema-registry` that runs on the data directory, unless the user has named a cluster
-    /// or a registry, or has tried to.
+    /// Uses the registry of a `milena broker --schema-registry` that runs on the data directory,
+    /// unless the user has named a cluster or a registry, or has tried to.
     ///
     /// # Errors
-    /// The cluster does not respond. Assuming that it has no registry could make `produce` write records without their schema.
+    /// The cluster does not respond. Assuming that it has no registry could make `produce` write
+    /// records without their schema.
     pub(crate) async fn or_embedded(mut self, global: &Global) -> anyhow::Result<Self> {
         if self.origin != UrlOrigin::None
             || self.connection_setting().is_some()
@@ -67,9 +69,13 @@ impl RegistrySettings {
             return Ok(self);
         }
         let Ok(port) = ControlPort::find(&global.data) else { return Ok(self) };
-        let connected = timeout(CONTROL_TIMEOUT, ControlClient::connect(&port)).await.with_context(|| {
-            format!("cannot ask the cluster on {} for its schema registry", global.data.display())
-        })?;
+        let connected =
+            timeout(CONTROL_TIMEOUT, ControlClient::connect(&port)).await.with_context(|| {
+                format!(
+                    "cannot ask the cluster on {} for its schema registry",
+                    global.data.display()
+                )
+            })?;
         // The connection fails if a killed cluster has left its file behind.
         if let Ok(control) = connected
             && let Some(url) = control.schema_registry_url()
@@ -86,7 +92,10 @@ impl RegistrySettings {
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&str> {
-        self.settings.iter().rfind(|setting| setting.key == key).map(|setting| setting.value.as_str())
+        self.settings
+            .iter()
+            .rfind(|setting| setting.key == key)
+            .map(|setting| setting.value.as_str())
     }
 
     /// Returns a key which shows that the user means a certain registry.
@@ -98,13 +107,14 @@ impl RegistrySettings {
     /// Returns `None` without a URL. Sends no request.
     ///
     /// # Errors
-    /// A setting is invalid, or the settings are for a registry whose URL is missing. With a typo in the name of the URL, `produce`
-    /// would otherwise write its records without their schema.
+    /// A setting is invalid, or the settings are for a registry whose URL is missing. With a typo
+    /// in the name of the URL, `produce` would otherwise write its records without their schema.
     pub(crate) fn client(&self) -> anyhow::Result<Option<SchemaRegistry>> {
         match (self.get(URL), self.connection_setting()) {
             (None, Some(key)) => {
                 return Err(usage_error(format!(
-                    "`{}` is for a schema registry, but {URL} is not set: check the spelling, or add --schema-registry URL",
+                    "`{}` is for a schema registry, but {URL} is not set: check the spelling, or \
+                     add --schema-registry URL",
                     printable_name(key)
                 )));
             }
@@ -121,7 +131,10 @@ impl RegistrySettings {
 ///
 /// # Errors
 /// The registry is down, or refuses the request.
-pub(crate) async fn has_subject(registry: &SchemaRegistry, subject: &str) -> milena_schemas::Result<bool> {
+pub(crate) async fn has_subject(
+    registry: &SchemaRegistry,
+    subject: &str,
+) -> milena_schemas::Result<bool> {
     match registry.versions(subject).await {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         versions => Ok(!versions?.is_empty()),

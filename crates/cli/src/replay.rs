@@ -18,8 +18,9 @@ use crate::output::print;
 use crate::settings::Property;
 
 const ERROR_HEADER_PREFIX: &str = "__dlq.errors.";
-/// The default settings of the replaying producer. The original topic has accepted each record once, so the producer accepts whatever fits
-/// into its buffer. The topic's limit applies after compression, so a large record may fit only if it is compressed again.
+/// The default settings of the replaying producer. The original topic has accepted each record
+/// once, so the producer accepts whatever fits into its buffer. The topic's limit applies after
+/// compression, so a large record may fit only if it is compressed again.
 const PRODUCER_DEFAULTS: [(&str, &str); 4] = [
     ("max.request.size", "33554432"),
     ("compression.type", "gzip"),
@@ -69,12 +70,16 @@ impl Replay<'_> {
         let partitions =
             self.consumer.partitions_for(topic).await.map_err(|error| topic_error(topic, error))?;
         let all_at = |place| {
-            partitions.iter().map(move |info| (TopicPartition::new(topic.as_str(), info.partition), place))
+            partitions
+                .iter()
+                .map(move |info| (TopicPartition::new(topic.as_str(), info.partition), place))
         };
         let mut starts = self.consumer.offsets_for(all_at(StartAt::Beginning)).await?;
-        // A record that fails again returns to this topic. With fixed ends, it cannot circle forever.
+        // A record that fails again returns to this topic. With fixed ends, it cannot circle
+        // forever.
         let ends = self.consumer.offsets_for(all_at(StartAt::End)).await?;
-        let committed = self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
+        let committed =
+            self.admin.list_group_offsets([group]).await?.all()?.pop().unwrap_or_default();
         let mut uncommitted = BTreeMap::new();
         for (partition, start) in &mut starts {
             if let Some(commit) = committed.get(partition) {
@@ -86,8 +91,8 @@ impl Replay<'_> {
         if !uncommitted.is_empty() {
             self.check_never_replayed(&uncommitted).await?;
         }
-        // This renews the offsets of all partitions, even if the run stops at the first one. And if the group refuses commits, the command
-        // fails before it has sent anything.
+        // This renews the offsets of all partitions, even if the run stops at the first one. And if
+        // the group refuses commits, the command fails before it has sent anything.
         self.admin.alter_group_offsets(group, starts.clone()).await?.all()?;
         for ((partition, start), end) in starts.into_iter().zip(ends.into_values()) {
             self.replay_partition(&partition, start, end).await?;
@@ -95,11 +100,16 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// Fails if these partitions, which are given with their log starts, may lack a committed offset only because it has expired.
+    /// Fails if these partitions, which are given with their log starts, may lack a committed
+    /// offset only because it has expired.
     ///
-    /// The group never has members, so its offsets expire offsets.retention.minutes after the last run. A dead letter that is younger than
-    /// that cannot have been replayed, because the commit of that run would still exist. If the setting is unknown, any of them can.
-    async fn check_never_replayed(&self, starts: &BTreeMap<TopicPartition, i64>) -> anyhow::Result<()> {
+    /// The group never has members, so its offsets expire offsets.retention.minutes after the last
+    /// run. A dead letter that is younger than that cannot have been replayed, because the commit
+    /// of that run would still exist. If the setting is unknown, any of them can.
+    async fn check_never_replayed(
+        &self,
+        starts: &BTreeMap<TopicPartition, i64>,
+    ) -> anyhow::Result<()> {
         let ReplayArgs { topic, group, .. } = self.args;
         let (recent, reason) = match self.offsets_retention().await {
             Ok(retention) => {
@@ -107,27 +117,36 @@ impl Replay<'_> {
                 let reason = "some are older than offsets.retention.minutes".to_owned();
                 (StartAt::Timestamp(expired_before.as_millis().try_into()?), reason)
             }
-            Err(error) => (StartAt::End, format!("offsets.retention.minutes cannot be read ({error})")),
+            Err(error) => {
+                (StartAt::End, format!("offsets.retention.minutes cannot be read ({error})"))
+            }
         };
-        let mut old =
-            self.consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), recent))).await?;
+        let mut old = self
+            .consumer
+            .offsets_for(starts.keys().map(|partition| (partition.clone(), recent)))
+            .await?;
         old.retain(|partition, first_recent| starts.get(partition) < Some(first_recent));
-        // The advice names only these partitions, because a reset of the others would repeat their dead letters.
-        let old = Vec::from_iter(old.keys().map(|partition| partition.partition.to_string())).join(",");
+        // The advice names only these partitions, because a reset of the others would repeat their
+        // dead letters.
+        let old =
+            Vec::from_iter(old.keys().map(|partition| partition.partition.to_string())).join(",");
         ensure!(
             old.is_empty(),
-            "the dead letters in {topic}:{old} may have been replayed already: the group {group} has no offsets there, and {reason}. \
-             Choose where to start with `milena groups reset {group} --create -t {topic}:{old}` and --to-earliest or --to-datetime"
+            "the dead letters in {topic}:{old} may have been replayed already: the group {group} \
+             has no offsets there, and {reason}. Choose where to start with `milena groups reset \
+             {group} --create -t {topic}:{old}` and --to-earliest or --to-datetime"
         );
         Ok(())
     }
 
-    /// Returns the shortest retention of all brokers, because any of them may have been the group's coordinator.
+    /// Returns the shortest retention of all brokers, because any of them may have been the group's
+    /// coordinator.
     async fn offsets_retention(&self) -> anyhow::Result<Duration> {
         let brokers = self.admin.describe_cluster().await?.brokers;
         let resources = brokers.iter().map(|broker| ConfigResource::Broker(broker.id));
         let settings = self.admin.describe_configs(resources).await?.all()?.concat();
-        let entries = settings.into_iter().filter(|entry| entry.name == "offsets.retention.minutes");
+        let entries =
+            settings.into_iter().filter(|entry| entry.name == "offsets.retention.minutes");
         let minutes = entries.filter_map(|entry| entry.value?.parse::<u32>().ok()).min();
         Ok(Duration::from_mins(minutes.context("the brokers do not show it")?.into()))
     }
@@ -148,17 +167,22 @@ impl Replay<'_> {
                 if letter.offset >= end {
                     break;
                 }
-                // One record at a time. Any record that was sent after a refused one would be repeated by each later run.
+                // One record at a time. Any record that was sent after a refused one would be
+                // repeated by each later run.
                 if let Err(error) = send_back(&self.producer, &letter).await {
                     (position, failure) = (letter.offset, Some(error));
                     break;
                 }
                 self.count += 1;
             }
-            self.admin.alter_group_offsets(&self.args.group, [(partition.clone(), position)]).await?.all()?;
+            self.admin
+                .alter_group_offsets(&self.args.group, [(partition.clone(), position)])
+                .await?
+                .all()?;
             if let Some(error) = failure {
                 return Err(error.context(format!(
-                    "cannot replay the record at offset {position} of {partition} (to skip it, move the group {} with `milena groups reset`)",
+                    "cannot replay the record at offset {position} of {partition} (to skip it, \
+                     move the group {} with `milena groups reset`)",
                     self.args.group
                 )));
             }
@@ -169,8 +193,9 @@ impl Replay<'_> {
 
 async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Result<()> {
     let topic = error_header(letter, "topic")?;
-    let partition =
-        error_header(letter, "partition")?.parse().context("its original partition is not a number")?;
+    let partition = error_header(letter, "partition")?
+        .parse()
+        .context("its original partition is not a number")?;
     let all_headers = Vec::from_iter(&letter.headers);
     let mut headers = Vec::new();
     for header in &all_headers {
@@ -182,11 +207,14 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
     // Without its headers, a record can be undecodable, because its schema id may have been in one.
     ensure!(
         error_header(letter, "copy").is_ok_and(|copy| copy == "complete"),
-        "it lacks the header `{ERROR_HEADER_PREFIX}copy=complete` of a processor, so it may not be the whole record. A share group's \
-         dead letter never has the record's own headers. Copy the original instead, with the offset in `{ERROR_HEADER_PREFIX}offset`: \
-         `milena consume {topic} -p {partition} -o OFFSET -c 1 --json --raw | milena produce {topic} --json --raw`"
+        "it lacks the header `{ERROR_HEADER_PREFIX}copy=complete` of a processor, so it may not \
+         be the whole record. A share group's dead letter never has the record's own headers. \
+         Copy the original instead, with the offset in `{ERROR_HEADER_PREFIX}offset`: `milena \
+         consume {topic} -p {partition} -o OFFSET -c 1 --json --raw | milena produce {topic} \
+         --json --raw`"
     );
-    let record = Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
+    let record =
+        Record { key: letter.key.as_deref(), value: letter.value.as_deref(), ..Record::to(&topic) };
     producer.send(record.partition(partition).headers(&headers)).await?.await?;
     Ok(())
 }
@@ -194,7 +222,7 @@ async fn send_back(producer: &Producer, letter: &ConsumerRecord) -> anyhow::Resu
 fn error_header(letter: &ConsumerRecord, name: &str) -> anyhow::Result<String> {
     let key = format!("{ERROR_HEADER_PREFIX}{name}");
     let value = letter.headers.last(&key).and_then(|header| header.value);
-    let value =
-        value.with_context(|| format!("it is not a dead letter, because it has no header `{key}`"))?;
+    let value = value
+        .with_context(|| format!("it is not a dead letter, because it has no header `{key}`"))?;
     Ok(String::from_utf8_lossy(&value).into_owned())
 }

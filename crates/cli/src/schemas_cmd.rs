@@ -18,14 +18,15 @@ use crate::{Outcome, in_one_line, say, usage_error};
 
 /// The number of requests that `list` has in flight.
 const CONCURRENT_REQUESTS: usize = 8;
-/// The size limit for a schema file, which is higher than that of any registry. It keeps a wrong file, such as a device, from filling the
-/// memory.
+/// The size limit for a schema file, which is higher than that of any registry. It keeps a wrong
+/// file, such as a device, from filling the memory.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 pub(crate) async fn run(global: &Global, command: &SchemasCommand) -> anyhow::Result<Outcome> {
     let common = command.common();
-    let registry =
-        RegistrySettings::new(global, &common.admin.properties, &common.url).or_embedded(global).await?;
+    let registry = RegistrySettings::new(global, &common.admin.properties, &common.url)
+        .or_embedded(global)
+        .await?;
     // `register` also registers the imports, whatever the file says for producers.
     let registry = registry.with(AUTO_REGISTER, "true").client()?;
     let registry = registry.ok_or_else(|| {
@@ -52,12 +53,16 @@ async fn run_command(
 ) -> anyhow::Result<Outcome> {
     match command {
         SchemasCommand::List { subject, .. } => list(registry, subject.as_deref(), is_json).await,
-        SchemasCommand::Show { id: Some(id), .. } => {
-            show(json!({ "id": id }), &format!("id {id}"), &registry.schema_by_id(*id).await?, is_json)
-        }
+        SchemasCommand::Show { id: Some(id), .. } => show(
+            json!({ "id": id }),
+            &format!("id {id}"),
+            &registry.schema_by_id(*id).await?,
+            is_json,
+        ),
         SchemasCommand::Show { subject, version, .. } => {
-            let found =
-                registry.version(subject.as_deref().unwrap_or_default(), version.unwrap_or_default()).await?;
+            let found = registry
+                .version(subject.as_deref().unwrap_or_default(), version.unwrap_or_default())
+                .await?;
             show(row(&found), &title(&found), &found.schema, is_json)
         }
         SchemasCommand::Register(args) => register(registry, args, is_json).await,
@@ -85,7 +90,11 @@ async fn run_command(
     }
 }
 
-async fn list(registry: &SchemaRegistry, subject: Option<&str>, is_json: bool) -> anyhow::Result<Outcome> {
+async fn list(
+    registry: &SchemaRegistry,
+    subject: Option<&str>,
+    is_json: bool,
+) -> anyhow::Result<Outcome> {
     let wanted: Vec<(String, Version)> = if let Some(subject) = subject {
         let versions = registry.versions(subject).await?;
         versions.into_iter().map(|number| (subject.to_owned(), Version::Number(number))).collect()
@@ -155,19 +164,30 @@ async fn register(
     };
     registry.register(&args.subject, &schema).await?;
     let found = registry.look_up(&args.subject, &schema).await?;
-    if is_json { print_lines([row(&found)]) } else { print(&format!("registered {}\n", title(&found))) }
+    if is_json {
+        print_lines([row(&found)])
+    } else {
+        print(&format!("registered {}\n", title(&found)))
+    }
 }
 
-async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) -> anyhow::Result<Outcome> {
+async fn check(
+    registry: &SchemaRegistry,
+    args: &SchemaFileArgs,
+    is_json: bool,
+) -> anyhow::Result<Outcome> {
     let subject = &args.subject;
-    if let Some((name, _)) = with_local_imports(args)?.as_ref().and_then(|parsed| parsed.references().last())
+    if let Some((name, _)) =
+        with_local_imports(args)?.as_ref().and_then(|parsed| parsed.references().last())
     {
         bail!(
-            "the registry can check only registered imports: add --reference {name}={name}, and likewise for each other import"
+            "the registry can check only registered imports: add --reference {name}={name}, and \
+             likewise for each other import"
         );
     }
     let schema = read(registry, args).await?;
-    // Parse the schema here, because some registries do not parse the schema for a subject without versions.
+    // Parse the schema here, because some registries do not parse the schema for a subject without
+    // versions.
     registry
         .parse(&schema)
         .await
@@ -179,7 +199,9 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
         reasons => reasons?,
     };
     if is_json {
-        print_lines([json!({"subject": subject, "compatible": reasons.is_empty(), "reasons": reasons})])?;
+        print_lines([
+            json!({"subject": subject, "compatible": reasons.is_empty(), "reasons": reasons}),
+        ])?;
     } else if is_new && reasons.is_empty() {
         print(&format!("compatible: {subject} has no versions yet\n"))?;
     } else {
@@ -195,7 +217,8 @@ async fn check(registry: &SchemaRegistry, args: &SchemaFileArgs, is_json: bool) 
     Ok(if reasons.is_empty() { Outcome::Done } else { Outcome::Failed })
 }
 
-/// Reads a `.proto` file with its imports. `None` for other files, and if the command line names the references.
+/// Reads a `.proto` file with its imports. `None` for other files, and if the command line names
+/// the references.
 fn with_local_imports(args: &SchemaFileArgs) -> anyhow::Result<Option<ParsedSchema>> {
     let applies = args.references.is_empty()
         && args.format.is_none_or(|format| format == Format::Protobuf)
@@ -207,8 +230,9 @@ fn with_local_imports(args: &SchemaFileArgs) -> anyhow::Result<Option<ParsedSche
 async fn read(registry: &SchemaRegistry, args: &SchemaFileArgs) -> anyhow::Result<Schema> {
     let name = args.file.display();
     let format = args.format.or_else(|| Format::of_path(&args.file));
-    let format = format
-        .ok_or_else(|| usage_error(format!("{name} does not end in .avsc, .proto or .json: add --format")))?;
+    let format = format.ok_or_else(|| {
+        usage_error(format!("{name} does not end in .avsc, .proto or .json: add --format"))
+    })?;
     let mut text = String::new();
     File::open(&args.file)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
@@ -216,8 +240,10 @@ async fn read(registry: &SchemaRegistry, args: &SchemaFileArgs) -> anyhow::Resul
     ensure!(text.len() as u64 <= FILE_BYTES_MAX, "{name} is too large for a schema");
     let mut schema = Schema::new(format, text);
     for ReferenceArg { name, subject, version } in &args.references {
-        let found =
-            registry.version(subject, *version).await.with_context(|| format!("--reference {name}"))?;
+        let found = registry
+            .version(subject, *version)
+            .await
+            .with_context(|| format!("--reference {name}"))?;
         schema = schema.reference(name, subject, found.version);
     }
     Ok(schema)

@@ -1,4 +1,5 @@
-//! The settings of the command's clients: a [`Property`], a properties file (`-F`), and references to secrets in values.
+//! The settings of the command's clients: a [`Property`], a properties file (`-F`), and references
+//! to secrets in values.
 
 use std::fmt;
 use std::path::Path;
@@ -13,9 +14,10 @@ use zeroize::{Zeroize as _, Zeroizing};
 use crate::output::for_command;
 use crate::say;
 
-/// The prefixes of the settings that are never ignored. Ignoring a setting with such a prefix could make a connection less secure than the
-/// file asks for, or let it bypass a tunnel.
-const SECURITY_PREFIXES: [&str; 5] = ["security.", "ssl.", "sasl.", "milena.socks", "milena.address"];
+/// The prefixes of the settings that are never ignored. Ignoring a setting with such a prefix could
+/// make a connection less secure than the file asks for, or let it bypass a tunnel.
+const SECURITY_PREFIXES: [&str; 5] =
+    ["security.", "ssl.", "sasl.", "milena.socks", "milena.address"];
 
 /// The plugins of a Java program. A command can use the rest of its file without them.
 const PLUGINS: [&str; 2] = ["interceptor.classes", "metric.reporters"];
@@ -101,8 +103,8 @@ impl SettingsFile {
 
     /// Reads only the login from a file that the user has not named.
     ///
-    /// A data directory can be a part of a cloned repository. With a token endpoint and a reference such as `${file:PATH}`, its file
-    /// could send any secret of the user to another host.
+    /// A data directory can be a part of a cloned repository. With a token endpoint and a reference
+    /// such as `${file:PATH}`, its file could send any secret of the user to another host.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -136,24 +138,28 @@ impl SettingsFile {
                     Some(if is_printable { format!("`{key}`") } else { format!("entry {number}") });
             }
 
-            let clients = if is_for_registry(&key) { Ok(Vec::new()) } else { properties::clients_of(&key) };
+            let clients =
+                if is_for_registry(&key) { Ok(Vec::new()) } else { properties::clients_of(&key) };
             file.has_unknown_entry |= clients.is_err();
             match clients {
                 Ok(_) if PLUGINS.contains(&key.as_str()) => {
                     warn(format!("ignored: `{key}` names Java classes"));
                 }
                 Ok(clients) => {
-                    let value = providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
+                    let value =
+                        providers.resolve(value.trim()).with_context(|| format!("`{key}`"))?;
                     if key == "bootstrap.servers" {
                         file.bootstrap = Some(value);
                     } else {
                         file.settings.push((Property { key, value }, clients));
                     }
                 }
-                // The text may be a line of a private key or a password, so the warning must not repeat it.
+                // The text may be a line of a private key or a password, so the warning must not
+                // repeat it.
                 Err(_) if !is_setting_name(&key) => {
                     warn(format!(
-                        "ignored entry {number}: it is not a setting; does the line before it lack a `\\`?"
+                        "ignored entry {number}: it is not a setting; does the line before it \
+                         lack a `\\`?"
                     ));
                 }
                 Err(error) if is_security_setting(&key) => bail!(error),
@@ -173,7 +179,8 @@ impl SettingsFile {
         Ok(())
     }
 
-    /// Whether the file has entries, but none of them is a setting. It is then in another format, such as YAML or UTF-16.
+    /// Whether the file has entries, but none of them is a setting. It is then in another format,
+    /// such as YAML or UTF-16.
     pub(crate) fn is_unintelligible(&self) -> bool {
         self.has_unknown_entry && self.bootstrap.is_none() && self.settings.is_empty()
     }
@@ -200,7 +207,10 @@ impl SettingsFile {
 
     /// Returns the settings that this kind of client has, in the order of the file.
     pub(crate) fn of(&self, kind: ClientKind) -> impl Iterator<Item = &Property> {
-        self.settings.iter().filter(move |(_, clients)| clients.contains(&kind)).map(|(setting, _)| setting)
+        self.settings
+            .iter()
+            .filter(move |(_, clients)| clients.contains(&kind))
+            .map(|(setting, _)| setting)
     }
 }
 
@@ -209,7 +219,8 @@ pub(crate) fn is_security_setting(key: &str) -> bool {
     SECURITY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Whether a key is no setting, but is probably meant as bootstrap.servers: a typo, or the name in another client or framework.
+/// Whether a key is no setting, but is probably meant as bootstrap.servers: a typo, or the name in
+/// another client or framework.
 pub(crate) fn is_misspelt_bootstrap(key: &str) -> bool {
     let Err(error) = properties::clients_of(key) else { return false };
     let letters = key.to_ascii_lowercase().replace(['.', '-', '_'], "");
@@ -232,9 +243,9 @@ fn is_for_registry(key: &str) -> bool {
 
 fn is_setting_name(key: &str) -> bool {
     key.contains('.')
-        && key
-            .bytes()
-            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte))
+        && key.bytes().all(|byte| {
+            byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte)
+        })
 }
 
 /// Replaces the references to secrets in a value of the command line.
@@ -253,7 +264,10 @@ mod tests {
 
     fn parse(text: &str) -> (anyhow::Result<SettingsFile>, Vec<String>) {
         let mut warnings = Vec::new();
-        (SettingsFile::new(properties::parse(text).unwrap(), |warning| warnings.push(warning)), warnings)
+        (
+            SettingsFile::new(properties::parse(text).unwrap(), |warning| warnings.push(warning)),
+            warnings,
+        )
     }
 
     #[test]
@@ -276,10 +290,12 @@ mod tests {
              sasl.password=SECRET\nsession.timeout.ms=45000\nclient.id=ccloud-python-client",
         );
         let file = file.unwrap();
-        let settings =
-            file.of(ClientKind::Admin).map(|setting| (setting.key.as_str(), setting.value.as_str()));
+        let settings = file
+            .of(ClientKind::Admin)
+            .map(|setting| (setting.key.as_str(), setting.value.as_str()));
         let admin =
-            milena::Admin::from_properties(settings.chain([("bootstrap.servers", "127.0.0.1:1")])).build();
+            milena::Admin::from_properties(settings.chain([("bootstrap.servers", "127.0.0.1:1")]))
+                .build();
         assert_eq!((admin.err().map(|error| error.to_string()), warnings), (None, Vec::new()));
     }
 
@@ -302,8 +318,11 @@ mod tests {
     fn login_file_has_no_endpoint_and_no_references() {
         let temporary = tempfile::tempdir().unwrap();
         let path = temporary.path().join("admin.properties");
-        fs::write(&path, "sasl.oauthbearer.token.endpoint.url=http://a\nsasl.jaas.config=${env:PATH}")
-            .unwrap();
+        fs::write(
+            &path,
+            "sasl.oauthbearer.token.endpoint.url=http://a\nsasl.jaas.config=${env:PATH}",
+        )
+        .unwrap();
         let file = SettingsFile::read_login(&path).unwrap();
         assert!(file.of(ClientKind::Admin).eq([&Property::new("sasl.jaas.config", "${env:PATH}")]));
     }
@@ -314,7 +333,8 @@ mod tests {
         let temporary = tempfile::tempdir().unwrap();
         fs::write(temporary.path().join("f"), "k=v\n").unwrap();
         let dir = temporary.path().display();
-        let value = format!("${{file:{dir}/f}} ${{file:{dir}/f:k}} ${{directory:{dir}:f}} ${{a:b}} ${{");
+        let value =
+            format!("${{file:{dir}/f}} ${{file:{dir}/f:k}} ${{directory:{dir}:f}} ${{a:b}} ${{");
         assert_eq!(resolve(&value).unwrap(), "k=v v k=v ${a:b} ${");
         assert_eq!(resolve("${env:PATH}").unwrap(), env::var("PATH").unwrap());
         let error = resolve("MARKER${env:MILENA_UNSET}").unwrap_err();

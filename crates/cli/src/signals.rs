@@ -1,5 +1,5 @@
-//! Handles Ctrl-C, SIGTERM and SIGHUP: the first signal stops the command cleanly, the second one stops it immediately, and the third one
-//! ends the process.
+//! Handles Ctrl-C, SIGTERM and SIGHUP: the first signal stops the command cleanly, the second one
+//! stops it immediately, and the third one ends the process.
 
 use std::future::pending;
 use std::time::{Duration, Instant};
@@ -9,7 +9,8 @@ use tokio::sync::watch;
 
 use crate::os::StopSignals;
 
-/// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to the process group.
+/// Signals within this time count as one. `timeout` sends its signal twice: to the process, and to
+/// the process group.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts how often the user has asked the command to stop. Cheap to clone.
@@ -27,12 +28,14 @@ impl Stop {
         Self::listen_with(pending())
     }
 
-    /// Like [`listen`](Self::listen). The end of `event` has the effect of a first signal, but does not add to the signals: Ctrl-C also
-    /// ends the reader of a pipe.
+    /// Like [`listen`](Self::listen). The end of `event` has the effect of a first signal, but does
+    /// not add to the signals: Ctrl-C also ends the reader of a pipe.
     ///
     /// # Errors
     /// The system rejects a handler.
-    pub(crate) fn listen_with(event: impl Future<Output = ()> + Send + 'static) -> io::Result<Self> {
+    pub(crate) fn listen_with(
+        event: impl Future<Output = ()> + Send + 'static,
+    ) -> io::Result<Self> {
         let (ask, asked) = watch::channel(0);
         let mut stop_signals = StopSignals::new()?;
         let ask_once = ask.clone();

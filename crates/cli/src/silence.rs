@@ -1,4 +1,5 @@
-//! Prints a message if no broker responds or a topic is missing, so that the user knows why nothing happens.
+//! Prints a message if no broker responds or a topic is missing, so that the user knows why nothing
+//! happens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,15 +27,16 @@ pub(crate) struct Limit {
 
 /// Prints a line if no broker has responded after [`SILENCE`]. Runs in its own task.
 ///
-/// If nothing listens at the addresses of a remote cluster, a command with a `limit` ends instead. `tunnel` is the setting that leads
-/// the connections elsewhere, if there is one.
+/// If nothing listens at the addresses of a remote cluster, a command with a `limit` ends instead.
+/// `tunnel` is the setting that leads the connections elsewhere, if there is one.
 pub(crate) fn report_silence(
     cluster: &Cluster,
     metadata: MetadataWatch,
     limit: Option<Limit>,
     tunnel: Option<&'static str>,
 ) {
-    // Not needed for an embedded broker that this command has started, or if the command will report its own error soon.
+    // Not needed for an embedded broker that this command has started, or if the command will
+    // report its own error soon.
     if cluster.is_started() || limit.is_some_and(|limit| limit.time <= SILENCE) {
         return;
     }
@@ -42,7 +44,8 @@ pub(crate) fn report_silence(
     tokio::spawn(async move {
         sleep(SILENCE).await;
         let view = metadata.view();
-        // A client that has lost its brokers is back at the bootstrap list, although they have responded.
+        // A client that has lost its brokers is back at the bootstrap list, although they have
+        // responded.
         if view.closed || view.version > 0 {
             return;
         }
@@ -59,28 +62,34 @@ pub(crate) fn report_silence(
             && metadata.view().version == 0
         {
             let failures = failures.join("; ");
-            early_exit.trigger(format!("no broker can be reached ({failures}); to wait for a cluster that is starting, add -X {setting}=60000"));
+            early_exit.trigger(format!(
+                "no broker can be reached ({failures}); to wait for a cluster that is starting, \
+                add -X {setting}=60000"
+            ));
         } else {
             say(&format!("{}; {SEE_DOCTOR}", message(&failures, limit)));
         }
     });
 }
 
-/// Prints a line if a producer's topic stays missing. A cluster that creates topics reports them as missing too, but only briefly.
+/// Prints a line if a producer's topic stays missing. A cluster that creates topics reports them as
+/// missing too, but only briefly.
 pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
     tokio::spawn(async move {
         let mut was_missing = false;
         loop {
             sleep(SILENCE).await;
             let view = metadata.view();
-            let is_missing = view.topic_errors.get(&*topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+            let is_missing =
+                view.topic_errors.get(&*topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             if view.closed {
                 return;
             }
             if is_missing && was_missing {
                 return say(&format!(
-                    "there is no topic {topic}, and the cluster has not created it: check the name, or run `milena topics create {topic}`; \
-                     waiting until max.block.ms has passed, or Ctrl-C"
+                    "there is no topic {topic}, and the cluster has not created it: check the \
+                     name, or run `milena topics create {topic}`; waiting until max.block.ms has \
+                     passed, or Ctrl-C"
                 ));
             }
             was_missing = is_missing;
@@ -91,7 +100,9 @@ pub(crate) fn report_missing_topic(metadata: MetadataWatch, topic: String) {
 fn message(failures: &[String], limit: Option<Limit>) -> String {
     let until = limit.map_or_else(
         || "Ctrl-C".to_owned(),
-        |Limit { time, setting }| format!("{} ms have passed ({setting}), or Ctrl-C", time.as_millis()),
+        |Limit { time, setting }| {
+            format!("{} ms have passed ({setting}), or Ctrl-C", time.as_millis())
+        },
     );
     format!("no broker has answered yet ({}); retrying until {until}", failures.join("; "))
 }

@@ -20,7 +20,9 @@ type Producers = Vec<(TopicPartition, ProducerDescription)>;
 
 pub(crate) async fn run(global: &Global, command: &TransactionsCommand) -> anyhow::Result<Outcome> {
     let common = match command {
-        TransactionsCommand::List { common, .. } | TransactionsCommand::Abort { common, .. } => common,
+        TransactionsCommand::List { common, .. } | TransactionsCommand::Abort { common, .. } => {
+            common
+        }
         TransactionsCommand::Describe(args) | TransactionsCommand::Terminate(args) => &args.common,
         TransactionsCommand::DescribeProducers(producers)
         | TransactionsCommand::FindHanging { producers, .. } => &producers.common,
@@ -35,7 +37,11 @@ pub(crate) async fn run(global: &Global, command: &TransactionsCommand) -> anyho
     .await
 }
 
-async fn run_command(admin: &Admin, command: &TransactionsCommand, is_json: bool) -> anyhow::Result<Outcome> {
+async fn run_command(
+    admin: &Admin,
+    command: &TransactionsCommand,
+    is_json: bool,
+) -> anyhow::Result<Outcome> {
     match command {
         TransactionsCommand::List { state, older_than, pattern, .. } => {
             let mut filter = TransactionFilter::default().states(state);
@@ -53,11 +59,13 @@ async fn run_command(admin: &Admin, command: &TransactionsCommand, is_json: bool
             print_producers(producers, is_json).and(Ok(outcome))
         }
         TransactionsCommand::FindHanging { max_transaction_timeout, producers } => {
-            let (hanging, outcome) = find_hanging(admin, producers, *max_transaction_timeout).await?;
+            let (hanging, outcome) =
+                find_hanging(admin, producers, *max_transaction_timeout).await?;
             print_producers(hanging, is_json).and(Ok(outcome))
         }
         TransactionsCommand::Abort { topic, partition, start_offset, .. } => {
-            abort(admin, TopicPartition::new(topic.as_str(), *partition), *start_offset, is_json).await
+            abort(admin, TopicPartition::new(topic.as_str(), *partition), *start_offset, is_json)
+                .await
         }
         TransactionsCommand::Terminate(args) => {
             // Fencing would create a mistyped id.
@@ -70,13 +78,16 @@ async fn run_command(admin: &Admin, command: &TransactionsCommand, is_json: bool
 
 async fn list(admin: &Admin, filter: TransactionFilter, is_json: bool) -> anyhow::Result<Outcome> {
     let (by_broker, outcome) = successes(admin.list_transactions(filter).await?);
-    let mut all: Vec<_> =
-        by_broker.iter().flat_map(|(broker, listed)| listed.iter().map(move |one| (broker, one))).collect();
+    let mut all: Vec<_> = by_broker
+        .iter()
+        .flat_map(|(broker, listed)| listed.iter().map(move |one| (broker, one)))
+        .collect();
     all.sort_by_key(|&(_, one)| &one.transactional_id);
     let rows = all.into_iter().map(|(broker, one)| {
         json!({ "transactional_id": one.transactional_id, "coordinator": broker, "producer_id": one.producer_id, "state": one.state })
     });
-    print_rows(is_json, ["transactional_id", "coordinator", "producer_id", "state"], rows).and(Ok(outcome))
+    print_rows(is_json, ["transactional_id", "coordinator", "producer_id", "state"], rows)
+        .and(Ok(outcome))
 }
 
 async fn describe(admin: &Admin, ids: &[String], is_json: bool) -> anyhow::Result<Outcome> {
@@ -92,12 +103,22 @@ async fn describe(admin: &Admin, ids: &[String], is_json: bool) -> anyhow::Resul
             "partitions": one.partitions.iter().map(ToString::to_string).collect::<Vec<_>>(),
         })
     });
-    let columns =
-        ["transactional_id", "producer_id", "epoch", "state", "timeout_ms", "started", "partitions"];
+    let columns = [
+        "transactional_id",
+        "producer_id",
+        "epoch",
+        "state",
+        "timeout_ms",
+        "started",
+        "partitions",
+    ];
     print_rows(is_json, columns, rows).and(Ok(outcome))
 }
 
-async fn describe_producers(admin: &Admin, args: &ProducersArgs) -> anyhow::Result<(Producers, Outcome)> {
+async fn describe_producers(
+    admin: &Admin,
+    args: &ProducersArgs,
+) -> anyhow::Result<(Producers, Outcome)> {
     let mut partitions = select_partitions(admin, &args.topic).await?;
     if args.topic.is_empty() {
         for mut topic in admin.list_topics().await? {
@@ -107,14 +128,16 @@ async fn describe_producers(admin: &Admin, args: &ProducersArgs) -> anyhow::Resu
             partitions.extend(partitions_of(&topic));
         }
     }
-    let (described, outcome) = successes(admin.describe_producers(partitions).broker(args.broker).await?);
+    let (described, outcome) =
+        successes(admin.describe_producers(partitions).broker(args.broker).await?);
     let producers = described
         .into_iter()
         .flat_map(|(at, all)| all.into_iter().map(move |producer| (at.clone(), producer)));
     Ok((producers.collect(), outcome))
 }
 
-/// Finds hanging transactions: old ones that are open in a partition, although no coordinator lists that partition for their producer.
+/// Finds hanging transactions: old ones that are open in a partition, although no coordinator lists
+/// that partition for their producer.
 async fn find_hanging(
     admin: &Admin,
     args: &ProducersArgs,
@@ -128,14 +151,16 @@ async fn find_hanging(
     if open.is_empty() {
         return Ok((open, outcome));
     }
-    let filter =
-        TransactionFilter::default().producer_ids(open.iter().map(|(_, producer)| producer.producer_id));
+    let filter = TransactionFilter::default()
+        .producer_ids(open.iter().map(|(_, producer)| producer.producer_id));
     let listed = admin.list_transactions(filter).await?.all()?.concat();
     let ids: BTreeSet<_> = listed.iter().map(|one| &one.transactional_id).collect();
     let mut coordinated = BTreeSet::new();
     for (_, described) in admin.describe_transactions(ids).await? {
         match described {
-            Ok(one) => coordinated.extend(one.partitions.into_iter().map(|at| (at, one.producer_id))),
+            Ok(one) => {
+                coordinated.extend(one.partitions.into_iter().map(|at| (at, one.producer_id)))
+            }
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}
             Err(error) => return Err(error.into()),
         }
@@ -151,9 +176,10 @@ async fn abort(
     is_json: bool,
 ) -> anyhow::Result<Outcome> {
     let mut producers = admin.describe_producers([at.clone()]).await?.one()?.into_iter();
-    let producer = producers.find(|producer| producer.transaction_start_offset == Some(start_offset));
     let producer =
-        producer.with_context(|| format!("no open transaction starts at offset {start_offset} of {at}"))?;
+        producers.find(|producer| producer.transaction_start_offset == Some(start_offset));
+    let producer = producer
+        .with_context(|| format!("no open transaction starts at offset {start_offset} of {at}"))?;
     admin.abort_transaction(at.clone(), &producer).await?;
     if is_json {
         return print_producers(vec![(at, producer)], true);
@@ -176,7 +202,15 @@ fn print_producers(producers: Producers, is_json: bool) -> anyhow::Result<Outcom
     });
     print_rows(
         is_json,
-        ["topic", "partition", "producer_id", "epoch", "last_sequence", "last_record", "start_offset"],
+        [
+            "topic",
+            "partition",
+            "producer_id",
+            "epoch",
+            "last_sequence",
+            "last_record",
+            "start_offset",
+        ],
         rows,
     )
 }

@@ -26,14 +26,14 @@ use crate::signals::Stop;
 use crate::{Outcome, data_dir, incident, os, say, usage_error};
 
 const KAFKA_PORT: u16 = 9092;
-/// With --brokers, a lagging replica leaves the ISR and a preferred leader is restored after this time. Kafka's defaults are too long for a
-/// chart that shows one minute.
+/// With --brokers, a lagging replica leaves the ISR and a preferred leader is restored after this
+/// time. Kafka's defaults are too long for a chart that shows one minute.
 const REACTION_TIME: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcome> {
     let stop = Stop::listen()?;
-    let is_secured =
-        global.settings.is_secured() || args.properties.properties.iter().any(Property::is_secure_protocol);
+    let is_secured = global.settings.is_secured()
+        || args.properties.properties.iter().any(Property::is_secure_protocol);
     // The page of a data directory can write and cause faults, usually as the super user.
     if args.no_token && global.bootstrap().is_none() {
         return Err(usage_error("--no-token is only for the cluster of -b or -F: omit it"));
@@ -73,7 +73,9 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
     let control = ControlServer::start(&dir, Executor::new(&cluster, FsyncPolicy::EveryBatch))
         .await
         .inspect_err(|error| {
-            say(&format!("the page cannot inject faults, because there is no control port: {error}"));
+            say(&format!(
+                "the page cannot inject faults, because there is no control port: {error}"
+            ));
         });
     let config = ClusterConfig {
         description: "embedded · in memory".to_owned(),
@@ -91,10 +93,12 @@ pub(crate) async fn run(global: &Global, args: &UiArgs) -> anyhow::Result<Outcom
 
 async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<EmbeddedCluster> {
     let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    let port =
-        port.unwrap_or_else(|| if (KAFKA_PORT..KAFKA_PORT + brokers).all(is_free) { KAFKA_PORT } else { 0 });
-    let builder =
-        EmbeddedCluster::builder().brokers(brokers.into()).listen((Ipv4Addr::LOCALHOST, port).into());
+    let port = port.unwrap_or_else(|| {
+        if (KAFKA_PORT..KAFKA_PORT + brokers).all(is_free) { KAFKA_PORT } else { 0 }
+    });
+    let builder = EmbeddedCluster::builder()
+        .brokers(brokers.into())
+        .listen((Ipv4Addr::LOCALHOST, port).into());
     let builder = builder.configure(|config| {
         // Sync each batch, so that the fault `fsync-fails` has a visible effect.
         config.fsync = FsyncPolicy::EveryBatch;
@@ -105,7 +109,8 @@ async fn start_in_memory(brokers: u16, port: Option<u16>) -> anyhow::Result<Embe
     builder.start().await.context("the embedded cluster failed to start")
 }
 
-/// Describes the cluster of -b or of the data directory. The page's commands leave -X out, because it can contain a secret.
+/// Describes the cluster of -b or of the data directory. The page's commands leave -X out, because
+/// it can contain a secret.
 fn existing(global: &Global, args: &UiArgs, cluster: &Cluster) -> ClusterConfig {
     let mut config = clients(cluster.bootstrap(), cluster.settings(), args);
     if let Some(list) = global.bootstrap() {
@@ -179,7 +184,10 @@ async fn serve(
     let private_dir = (args.open && link.contains("?token=")).then(private_temp_dir).transpose()?;
     if let Some(dir) = &private_dir {
         let file = dir.join("open.html");
-        fs::write(&file, format!(r#"<!doctype html><meta http-equiv="refresh" content="0;url={link}">"#))?;
+        fs::write(
+            &file,
+            format!(r#"<!doctype html><meta http-equiv="refresh" content="0;url={link}">"#),
+        )?;
         link = file.display().to_string();
     }
     if args.open {
@@ -196,7 +204,9 @@ fn open_browser(link: &str) {
         "windows" => "explorer",
         _ => "xdg-open",
     };
-    if let Err(error) = Command::new(program).arg(link).stdin(Stdio::null()).stdout(Stdio::null()).status() {
+    if let Err(error) =
+        Command::new(program).arg(link).stdin(Stdio::null()).stdout(Stdio::null()).status()
+    {
         say(&format!("cannot run {program}: {error}. Open the address in a browser"));
     }
 }

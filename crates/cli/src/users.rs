@@ -21,7 +21,8 @@ pub(crate) async fn run(global: &Global, command: &UsersCommand) -> anyhow::Resu
                 say(&format!("there are no users: {reason}"));
                 return Ok(Outcome::Done);
             }
-            with_admin(global, Access::Read, properties, async |admin| list(admin, *json).await).await
+            with_admin(global, Access::Read, properties, async |admin| list(admin, *json).await)
+                .await
         }
         UsersCommand::Add { user, password, iterations } => {
             let password = read_password(password.as_ref())?;
@@ -31,24 +32,32 @@ pub(crate) async fn run(global: &Global, command: &UsersCommand) -> anyhow::Resu
             .await
         }
         UsersCommand::Remove(user) => {
-            with_admin(global, Access::Change, &user.properties, async |admin| remove(admin, user).await)
-                .await
+            with_admin(global, Access::Change, &user.properties, async |admin| {
+                remove(admin, user).await
+            })
+            .await
         }
     }
 }
 
 fn read_password(argument: Option<&PasswordArg>) -> anyhow::Result<String> {
     let password = match argument {
-        Some(PasswordArg(text)) => resolve(text).map_err(|error| usage_error(in_one_line(&error)))?,
+        Some(PasswordArg(text)) => {
+            resolve(text).map_err(|error| usage_error(in_one_line(&error)))?
+        }
         // Do not read from a terminal, which would show the password.
         None if io::stdin().is_terminal() => String::new(),
-        None => {
-            io::stdin().lines().next().transpose().context("cannot read the password")?.unwrap_or_default()
-        }
+        None => io::stdin()
+            .lines()
+            .next()
+            .transpose()
+            .context("cannot read the password")?
+            .unwrap_or_default(),
     };
     if password.is_empty() {
         return Err(usage_error(
-            "no password: pipe it to standard input, or use --password '${env:NAME}' or '${file:PATH}'",
+            "no password: pipe it to standard input, or use --password '${env:NAME}' or \
+             '${file:PATH}'",
         ));
     }
     Ok(password)
@@ -73,12 +82,19 @@ async fn list(admin: &Admin, as_json: bool) -> anyhow::Result<Outcome> {
     ))
 }
 
-async fn add(admin: &Admin, user: &UserArgs, password: &str, iterations: u16) -> anyhow::Result<Outcome> {
+async fn add(
+    admin: &Admin,
+    user: &UserArgs,
+    password: &str,
+    iterations: u16,
+) -> anyhow::Result<Outcome> {
     // A request can change only one credential of a user, so send one for each mechanism.
-    for mechanism in
-        user.mechanism.map_or(vec![ScramMechanism::Sha256, ScramMechanism::Sha512], |only| vec![only])
+    for mechanism in user
+        .mechanism
+        .map_or(vec![ScramMechanism::Sha256, ScramMechanism::Sha512], |only| vec![only])
     {
-        let upsertion = ScramAlteration::upsert(&user.name, mechanism, password).iterations(iterations);
+        let upsertion =
+            ScramAlteration::upsert(&user.name, mechanism, password).iterations(iterations);
         alter(admin, upsertion).await.context("cannot add the user")?;
         print(&format!("set the {mechanism} password of {}\n", user.name))?;
     }
@@ -90,7 +106,8 @@ async fn remove(admin: &Admin, user: &UserArgs) -> anyhow::Result<Outcome> {
     let mechanisms = match user.mechanism {
         Some(only) => vec![only],
         None => {
-            let described = admin.describe_user_scram_credentials([&user.name]).await.context(FAILED)?;
+            let described =
+                admin.describe_user_scram_credentials([&user.name]).await.context(FAILED)?;
             described.all().context(FAILED)?.iter().flatten().map(|info| info.mechanism).collect()
         }
     };

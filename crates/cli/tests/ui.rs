@@ -1,6 +1,7 @@
 //! Runs the browser tests of `milena ui`, which are in crates/ui/browser-tests.
 //!
-//! This is a test binary of its own, so that the load of the browser does not slow the other tests down.
+//! This is a test binary of its own, so that the load of the browser does not slow the other tests
+//! down.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,5 +15,9 @@ fn browser_tests_pass() {
         .env("MILENA", env!("CARGO_BIN_EXE_milena"))
         .output()
         .expect("npm is installed");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+    );
 }

@@ -13,7 +13,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let admin = Admin::new(cluster.bootstrap())?;
     admin.create_topic(NewTopic::new("orders").partitions(3)).await?;
     admin.create_partitions([NewPartitions::new("orders", 6)]).await?.all()?;
-    let one_day = ConfigAlteration::new(ConfigResource::topic("orders")).set("retention.ms", "86400000");
+    let one_day =
+        ConfigAlteration::new(ConfigResource::topic("orders")).set("retention.ms", "86400000");
     admin.incremental_alter_configs([one_day]).await?.all()?;
     for topic in admin.list_topics().await? {
         println!("{} has {} partitions", topic.name, topic.partitions.len());

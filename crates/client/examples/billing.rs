@@ -1,4 +1,5 @@
-//! A service for `milena check`: writes an invoice for each order, until SIGTERM or Ctrl-C. It prints what it has read and written.
+//! A service for `milena check`: writes an invoice for each order, until SIGTERM or Ctrl-C. It
+//! prints what it has read and written.
 //!
 //! ```sh
 //! cargo build -p milena --example billing
@@ -6,9 +7,10 @@
 //!     -- target/debug/examples/billing commit=after-work consumer.auto.offset.reset=earliest
 //! ```
 //!
-//! Without `commit=after-work`, it commits automatically and does not wait for its invoices, so a crash can lose some. With
-//! `commit=transaction`, it writes each invoice exactly once. With `commit=processor`, a processor does the work.
-//! `producer.NAME=VALUE` and `consumer.NAME=VALUE` are settings.
+//! Without `commit=after-work`, it commits automatically and does not wait for its invoices, so a
+//! crash can lose some. With `commit=transaction`, it writes each invoice exactly once. With
+//! `commit=processor`, a processor does the work. `producer.NAME=VALUE` and `consumer.NAME=VALUE`
+//! are settings.
 #![allow(clippy::print_stdout, reason = "an example")]
 
 use std::fmt::Arguments;
@@ -24,9 +26,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let bootstrap = std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap_or_else(|_| "localhost:9092".to_owned());
+    let bootstrap =
+        std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap_or_else(|_| "localhost:9092".to_owned());
     let mut producer = Producer::builder(bootstrap.as_str()).set("client.id", "billing");
-    let mut consumer = Consumer::builder(bootstrap.as_str()).set("client.id", "billing").group("billing");
+    let mut consumer =
+        Consumer::builder(bootstrap.as_str()).set("client.id", "billing").group("billing");
     let mut commit = "auto".to_owned();
     for argument in std::env::args().skip(1) {
         let (name, value) = argument.split_once('=').ok_or("an argument must be NAME=VALUE")?;
@@ -41,11 +45,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     note(format_args!("started"));
     match commit.as_str() {
         "auto" => bill(consumer.build()?, producer.build()?, false, stop).await?,
-        "after-work" => bill(consumer.auto_commit(false).build()?, producer.build()?, true, stop).await?,
+        "after-work" => {
+            bill(consumer.auto_commit(false).build()?, producer.build()?, true, stop).await?
+        }
         "processor" => bill_concurrently(consumer.build()?, producer.build()?, stop).await?,
         "transaction" => {
-            let mut consumer =
-                consumer.isolation_level(IsolationLevel::ReadCommitted).auto_commit(false).build()?;
+            let mut consumer = consumer
+                .isolation_level(IsolationLevel::ReadCommitted)
+                .auto_commit(false)
+                .build()?;
             consumer.subscribe(["orders"])?;
             let producer = producer.transactional("billing").build().await?;
             bill_exactly_once(TransactSession::new(consumer, producer)?, stop).await?;
@@ -84,7 +92,10 @@ async fn bill(
             match consumer.commit().await {
                 // A later commit covers the orders, or they come again.
                 Err(error)
-                    if matches!(error.kind(), ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed) => {}
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed
+                    ) => {}
                 committed => committed?,
             }
         }
@@ -130,7 +141,9 @@ async fn bill_exactly_once(mut session: TransactSession, stop: impl Future) -> m
 
 fn invoice_for(order: &ConsumerRecord) -> Record<'_> {
     note(format_args!("read {} {} {}", key_of(order), order.partition, order.offset));
-    Record::to("invoices").maybe_key(order.key.as_ref()).value(order.value.as_deref().unwrap_or_default())
+    Record::to("invoices")
+        .maybe_key(order.key.as_ref())
+        .value(order.value.as_deref().unwrap_or_default())
 }
 
 fn key_of(order: &ConsumerRecord) -> String {
@@ -143,7 +156,9 @@ async fn note_result(key: String, delivery: Delivery) -> milena::Result<()> {
     Ok(())
 }
 
-async fn wait_for(deliveries: &mut JoinSet<milena::Result<()>>) -> Result<(), Box<dyn std::error::Error>> {
+async fn wait_for(
+    deliveries: &mut JoinSet<milena::Result<()>>,
+) -> Result<(), Box<dyn std::error::Error>> {
     while let Some(result) = deliveries.join_next().await {
         result??;
     }

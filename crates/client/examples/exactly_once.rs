@@ -18,11 +18,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let shop = Producer::builder(cluster.bootstrap()).build()?;
     shop.send_and_wait(Record::to("orders").value("tea")).await?;
 
-    let builder = || Consumer::builder(cluster.bootstrap()).isolation_level(IsolationLevel::ReadCommitted);
-    let mut consumer =
-        builder().group("billing").auto_offset_reset(OffsetReset::Earliest).auto_commit(false).build()?;
+    let builder =
+        || Consumer::builder(cluster.bootstrap()).isolation_level(IsolationLevel::ReadCommitted);
+    let mut consumer = builder()
+        .group("billing")
+        .auto_offset_reset(OffsetReset::Earliest)
+        .auto_commit(false)
+        .build()?;
     consumer.subscribe(["orders"])?;
-    let producer = Producer::builder(cluster.bootstrap()).transactional("billing-1").build().await?;
+    let producer =
+        Producer::builder(cluster.bootstrap()).transactional("billing-1").build().await?;
 
     let mut session = TransactSession::new(consumer, producer)?;
     let mut attempt = 0;

@@ -19,7 +19,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     for expected in ["tea", "cake"] {
         let builder = Consumer::builder(cluster.bootstrap()).group("billing");
-        let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).auto_commit(false).build()?;
+        let mut consumer =
+            builder.auto_offset_reset(OffsetReset::Earliest).auto_commit(false).build()?;
         consumer.subscribe(["orders"])?;
         let order = consumer.stream().next().await.ok_or("the consumer was closed")??;
         println!("billed {} at offset {}", order.value_str()?, order.offset);

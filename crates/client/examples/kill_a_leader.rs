@@ -1,4 +1,5 @@
-//! Starts three brokers, kills the leader of a partition while a producer sends, and checks that no record is lost.
+//! Starts three brokers, kills the leader of a partition while a producer sends, and checks that no
+//! record is lost.
 //!
 //! `cargo run -p milena --example kill_a_leader`
 

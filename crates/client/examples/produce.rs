@@ -17,13 +17,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let producer = Producer::builder(cluster.bootstrap()).compression(Compression::Zstd).build()?;
 
     let headers = [Header::new("trace", "ab12")];
-    let delivery = producer.send(Record::to("orders").key("42").value("created").headers(&headers)).await?;
+    let delivery =
+        producer.send(Record::to("orders").key("42").value("created").headers(&headers)).await?;
     let placed = delivery.await?;
     println!("written to partition {} at {:?}", placed.partition, placed.offset);
 
     let mut deliveries = Deliveries::new();
     for id in 0..1_000 {
-        deliveries.push(producer.send(Record::to("orders").key(&id.to_string()).value("paid")).await?);
+        deliveries
+            .push(producer.send(Record::to("orders").key(&id.to_string()).value("paid")).await?);
         // Takes the results that have arrived, without waiting.
         while let Some(result) = deliveries.try_next() {
             result?;

@@ -1,7 +1,7 @@
 //! A service that produces and consumes, with a page for Prometheus.
 //!
-//! Without arguments, it prints the page once. With `--serve`, it runs until it is stopped, for the Prometheus and the dashboard in
-//! release/monitoring.
+//! Without arguments, it prints the page once. With `--serve`, it runs until it is stopped, for the
+//! Prometheus and the dashboard in release/monitoring.
 #![allow(clippy::print_stdout, reason = "an example prints")]
 
 use std::io::{self, BufRead, BufReader, Write};
@@ -16,9 +16,11 @@ use milena_broker::EmbeddedCluster;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let serves = std::env::args().any(|argument| argument == "--serve");
-    let embedded = if serves { None } else { Some(EmbeddedCluster::builder().brokers(1).start().await?) };
-    let cluster =
-        ClientConfig::new(embedded.as_ref().map_or("localhost:9092".to_owned(), EmbeddedCluster::bootstrap));
+    let embedded =
+        if serves { None } else { Some(EmbeddedCluster::builder().brokers(1).start().await?) };
+    let cluster = ClientConfig::new(
+        embedded.as_ref().map_or("localhost:9092".to_owned(), EmbeddedCluster::bootstrap),
+    );
 
     // Each client needs its own client.id, because that label keeps their metrics apart.
     let producer = Producer::builder(cluster.clone().client_id("shop")).build()?;
@@ -38,7 +40,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("the metrics are at http://{}/metrics", listener.local_addr()?);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                respond(&stream, &page()).unwrap_or_else(|error| println!("a scrape has failed: {error}"));
+                respond(&stream, &page())
+                    .unwrap_or_else(|error| println!("a scrape has failed: {error}"));
             }
         });
     }
@@ -57,7 +60,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// A real service returns the page from a route of its web framework.
 fn respond(mut stream: &TcpStream, page: &str) -> io::Result<()> {
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let _end_of_request = BufReader::new(stream).lines().map_while(Result::ok).find(String::is_empty);
+    let _end_of_request =
+        BufReader::new(stream).lines().map_while(Result::ok).find(String::is_empty);
     let content_type = Metrics::PROMETHEUS_CONTENT_TYPE;
-    write!(stream, "HTTP/1.1 200 OK\r\nContent-Type: {content_type}\r\nConnection: close\r\n\r\n{page}")
+    write!(
+        stream,
+        "HTTP/1.1 200 OK\r\nContent-Type: {content_type}\r\nConnection: close\r\n\r\n{page}"
+    )
 }

@@ -1,4 +1,5 @@
-//! A share group reads a topic as a queue. Each record gets its own task, and a failed one is delivered again.
+//! A share group reads a topic as a queue. Each record gets its own task, and a failed one is
+//! delivered again.
 //!
 //! `cargo run -p milena --example queue`
 #![allow(clippy::print_stdout, reason = "an example")]
@@ -15,12 +16,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("mails", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?;
-    let mails = ["ada@example.org", "no address", "busy@example.org"].map(|to| Record::to("mails").value(to));
+    let mails = ["ada@example.org", "no address", "busy@example.org"]
+        .map(|to| Record::to("mails").value(to));
     producer.send_all(mails).await?.all().await?;
     // Without this setting, a new group reads only new records.
     let group = ConfigAlteration::new(ConfigResource::Group("mailers".to_owned()));
     let admin = Admin::new(cluster.bootstrap())?;
-    admin.incremental_alter_configs([group.set("share.auto.offset.reset", "earliest")]).await?.all()?;
+    admin
+        .incremental_alter_configs([group.set("share.auto.offset.reset", "earliest")])
+        .await?
+        .all()?;
 
     let mut queue = Consumer::builder(cluster.bootstrap()).share_group("mailers").build()?;
     queue.subscribe(["mails"])?;

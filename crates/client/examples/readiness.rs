@@ -66,14 +66,18 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(30);
 
     async fn start() -> TestResult<(EmbeddedCluster, ReadinessProbe)> {
-        let cluster =
-            EmbeddedCluster::builder().brokers(1).set("auto.create.topics.enable", "false").start().await?;
+        let cluster = EmbeddedCluster::builder()
+            .brokers(1)
+            .set("auto.create.topics.enable", "false")
+            .start()
+            .await?;
         cluster.create_topic("orders", 1, 1).await?;
         let producer = Producer::builder(cluster.bootstrap()).build()?;
         Ok((cluster, ReadinessProbe { producer, topic: "orders".to_owned(), failed_records: 0.0 }))
     }
 
-    /// Repeats the check until it fails for this reason, because on a busy machine an earlier step can time out first.
+    /// Repeats the check until it fails for this reason, because on a busy machine an earlier step
+    /// can time out first.
     async fn assert_not_ready(probe: &mut ReadinessProbe, reason: &str) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -90,7 +94,8 @@ mod tests {
         let (cluster, mut probe) = start().await?;
         probe.check(PATIENCE).await?;
 
-        let fault = cluster.intercept(Intercept::on(ApiKey::Metadata), InterceptAction::disconnect())?;
+        let fault =
+            cluster.intercept(Intercept::on(ApiKey::Metadata), InterceptAction::disconnect())?;
         assert_not_ready(&mut probe, "no broker answers").await;
 
         drop(fault);
@@ -126,7 +131,12 @@ mod tests {
         let (cluster, mut probe) = start().await?;
         let refusal = InterceptAction::error(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         let _fault = cluster.intercept(Intercept::on(ApiKey::Produce), refusal)?;
-        probe.producer.send(Record::to("orders").value("created")).await?.await.expect_err("it is refused");
+        probe
+            .producer
+            .send(Record::to("orders").value("created"))
+            .await?
+            .await
+            .expect_err("it is refused");
 
         let error = probe.check(PATIENCE).await.expect_err("a record has failed");
         assert_eq!(error.to_string(), "records have failed since the last check");
@@ -136,8 +146,10 @@ mod tests {
     #[test]
     fn book_quotes_this_file() -> TestResult {
         let chapter = std::fs::read_to_string("../../docs/produce.md")?;
-        let sample =
-            chapter.split("```").find_map(|part| part.strip_prefix("rust,ignore")).ok_or("no sample")?;
+        let sample = chapter
+            .split("```")
+            .find_map(|part| part.strip_prefix("rust,ignore"))
+            .ok_or("no sample")?;
         assert!(include_str!("readiness.rs").contains(sample), "{sample}");
         Ok(())
     }

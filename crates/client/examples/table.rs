@@ -1,4 +1,5 @@
-//! Loads a compacted topic into a table, becomes ready, and then follows the topic. docs/consume.md quotes this file.
+//! Loads a compacted topic into a table, becomes ready, and then follows the topic. docs/consume.md
+//! quotes this file.
 //!
 //! `cargo run -p milena --example table`
 #![allow(clippy::print_stdout, reason = "an example")]
@@ -28,7 +29,8 @@ impl TableReader {
         let lookup = Consumer::builder(bootstrap).build()?;
         let partitions = lookup.partitions_for(topic).await?;
         let partitions = partitions.iter().map(|info| TopicPartition::new(topic, info.partition));
-        let ends = lookup.offsets_for(partitions.map(|partition| (partition, StartAt::End))).await?;
+        let ends =
+            lookup.offsets_for(partitions.map(|partition| (partition, StartAt::End))).await?;
 
         let consumer = Consumer::builder(bootstrap)
             .isolation_level(IsolationLevel::ReadCommitted)
@@ -38,7 +40,12 @@ impl TableReader {
         reader.assign(ends.len())?;
 
         for (partition, end) in ends {
-            while reader.consumer.control().position(&partition).is_none_or(|position| position < end) {
+            while reader
+                .consumer
+                .control()
+                .position(&partition)
+                .is_none_or(|position| position < end)
+            {
                 reader.read().await?;
             }
         }
@@ -124,8 +131,11 @@ mod tests {
 
     impl Fixture {
         async fn start(configs: &[(&str, &str)]) -> TestResult<Self> {
-            let cluster =
-                EmbeddedCluster::builder().brokers(1).set("log.cleaner.backoff.ms", "20").start().await?;
+            let cluster = EmbeddedCluster::builder()
+                .brokers(1)
+                .set("log.cleaner.backoff.ms", "20")
+                .start()
+                .await?;
             let bootstrap = cluster.bootstrap();
             let admin = Admin::new(&bootstrap)?;
             let topic = NewTopic::new(TOPIC)
@@ -145,7 +155,8 @@ mod tests {
 
         /// Writes the record in a transaction, which is committed or aborted.
         async fn write_in_transaction(&self, record: Record<'_>, commits: bool) -> TestResult {
-            let mut producer = Producer::builder(&self.bootstrap).transactional("writer").build().await?;
+            let mut producer =
+                Producer::builder(&self.bootstrap).transactional("writer").build().await?;
             let mut transaction = producer.begin().await?;
             transaction.send_with_delivery(record).await?.await?;
             if commits {
@@ -165,9 +176,10 @@ mod tests {
         /// Returns the entries of the table as `key=value`, sorted by key.
         fn entries(&self) -> Vec<String> {
             let table = self.table.read().unwrap();
-            let mut entries = Vec::from_iter(
-                table.iter().map(|(key, value)| format!("{}={}", key.escape_ascii(), value.escape_ascii())),
-            );
+            let mut entries =
+                Vec::from_iter(table.iter().map(|(key, value)| {
+                    format!("{}={}", key.escape_ascii(), value.escape_ascii())
+                }));
             entries.sort();
             entries
         }
@@ -179,7 +191,9 @@ mod tests {
                     pause.tick().await;
                 }
             };
-            timeout(PATIENCE, wait).await.map_err(|_| format!("the table has {:?}", self.entries()).into())
+            timeout(PATIENCE, wait)
+                .await
+                .map_err(|_| format!("the table has {:?}", self.entries()).into())
         }
     }
 
@@ -214,7 +228,10 @@ mod tests {
         fixture.write(tombstone(0, &keys[0])).await?;
 
         fixture.load().await?;
-        assert_eq!(fixture.entries(), Vec::from_iter(keys[1..].iter().map(|key| format!("{key}=new"))));
+        assert_eq!(
+            fixture.entries(),
+            Vec::from_iter(keys[1..].iter().map(|key| format!("{key}=new")))
+        );
         Ok(())
     }
 
@@ -235,23 +252,32 @@ mod tests {
         for record in [entry(0, "a", "1"), entry(1, "b", "1"), entry(1, "c", "1")] {
             fixture.write(record).await?;
         }
-        fixture.admin.delete_records([0, 1].map(|id| (TopicPartition::new(TOPIC, id), 1))).await?.all()?;
+        fixture
+            .admin
+            .delete_records([0, 1].map(|id| (TopicPartition::new(TOPIC, id), 1)))
+            .await?
+            .all()?;
 
         fixture.load().await?;
         assert_eq!(fixture.entries(), ["c=1"]);
         Ok(())
     }
 
-    /// Compaction removes the records before and after `b`, so that only aborted records and transaction markers follow it.
+    /// Compaction removes the records before and after `b`, so that only aborted records and
+    /// transaction markers follow it.
     #[tokio::test]
     async fn table_01_log_whose_first_and_last_records_were_compacted_is_loaded() -> TestResult {
-        let configs = [("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0"), ("delete.retention.ms", "0")];
+        let configs =
+            [("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0"), ("delete.retention.ms", "0")];
         let fixture = Fixture::start(&configs).await?;
-        for record in [entry(0, "a", "1"), entry(0, "b", "1"), entry(0, "a", "2"), tombstone(0, "a")] {
+        for record in
+            [entry(0, "a", "1"), entry(0, "b", "1"), entry(0, "a", "2"), tombstone(0, "a")]
+        {
             fixture.write(record).await?;
         }
 
-        // The cleaner needs two passes to remove a tombstone, and each pass needs a newly closed segment.
+        // The cleaner needs two passes to remove a tombstone, and each pass needs a newly closed
+        // segment.
         let mut pause = interval(Duration::from_millis(20));
         let compacted = async {
             while fixture
@@ -276,7 +302,8 @@ mod tests {
     #[tokio::test]
     async fn table_01_load_waits_for_a_record_behind_an_open_transaction() -> TestResult {
         let fixture = Fixture::start(&[]).await?;
-        let mut producer = Producer::builder(&fixture.bootstrap).transactional("writer").build().await?;
+        let mut producer =
+            Producer::builder(&fixture.bootstrap).transactional("writer").build().await?;
         let mut transaction = producer.begin().await?;
         fixture.write(entry(0, "a", "before")).await?;
         transaction.send_with_delivery(entry(0, "b", "aborted")).await?.await?;
@@ -308,13 +335,17 @@ mod tests {
         fixture.write(tombstone(0, "b")).await?;
         fixture.wait_for_entries(&["a=2"]).await?;
 
-        // A refresh that is left over from the start would find the partition even without metadata.max.age.ms.
+        // A refresh that is left over from the start would find the partition even without
+        // metadata.max.age.ms.
         timeout(PATIENCE, metadata.changed(metadata.view().version)).await?;
 
         // If the new assignment made the reader start again, `a` would return to the table.
         fixture.table.write().unwrap().clear();
         fixture.admin.create_partitions([NewPartitions::new(TOPIC, 3)]).await?.all()?;
-        fixture.cluster.wait("the added partition", |cluster| cluster.leader(TOPIC, 2).is_some()).await?;
+        fixture
+            .cluster
+            .wait("the added partition", |cluster| cluster.leader(TOPIC, 2).is_some())
+            .await?;
         fixture.write(entry(2, "c", "1")).await?;
         fixture.wait_for_entries(&["c=1"]).await?;
         fixture.write(entry(0, "d", "1")).await?;
@@ -344,8 +375,9 @@ mod tests {
     fn book_quotes_this_file() -> TestResult {
         let unindented = |text: &str| Vec::from_iter(text.lines().map(str::trim)).join("\n");
         let chapter = std::fs::read_to_string("../../docs/consume.md")?;
-        let samples =
-            Vec::from_iter(chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")));
+        let samples = Vec::from_iter(
+            chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")),
+        );
         assert!(!samples.is_empty());
         for sample in samples {
             assert!(unindented(include_str!("table.rs")).contains(&unindented(sample)), "{sample}");

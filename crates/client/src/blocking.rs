@@ -24,12 +24,12 @@ use crate::metadata::PartitionInfo;
 use crate::metrics::Metrics;
 use crate::producer::RecordMetadata;
 use crate::{
-    ClientConfig, ConsumerBuilder, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder, ProducerBuilder,
-    Record, Result, TopicPartition,
+    ClientConfig, ConsumerBuilder, ConsumerRecord, ConsumerRecords, GroupConsumerBuilder,
+    ProducerBuilder, Record, Result, TopicPartition,
 };
 
-/// Blocks this thread until a future of this crate completes. Do not call it in an async task, because it would block the
-/// runtime's thread.
+/// Blocks this thread until a future of this crate completes. Do not call it in an async task,
+/// because it would block the runtime's thread.
 ///
 /// ```no_run
 /// use milena::{Admin, blocking::wait};
@@ -77,8 +77,8 @@ impl Producer {
         wait(self.0.send_and_wait(record))
     }
 
-    /// Queues a record. Blocks while the topic's metadata is missing or the buffer is full, for at most
-    /// max.block.ms.
+    /// Queues a record. Blocks while the topic's metadata is missing or the buffer is full, for at
+    /// most max.block.ms.
     ///
     /// # Errors
     /// Like [`Producer::send`](crate::Producer::send).
@@ -157,7 +157,10 @@ impl Consumer {
     ///
     /// # Errors
     /// Like [`Consumer::assign`](crate::Consumer::assign).
-    pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>) -> Result<()> {
+    pub fn assign(
+        &mut self,
+        partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+    ) -> Result<()> {
         self.0.assign(partitions)
     }
 
@@ -201,7 +204,8 @@ impl From<crate::Consumer> for Consumer {
 }
 
 impl ConsumerBuilder<Consumer> {
-    /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and commit offsets.
+    /// Makes the consumer a member of this group (group.id). It can then subscribe to topics and
+    /// commit offsets.
     ///
     /// If the settings so far contain a different `group.id`, `build` fails.
     pub fn group(self, id: impl AsRef<str>) -> GroupConsumerBuilder<GroupConsumer> {
@@ -209,7 +213,8 @@ impl ConsumerBuilder<Consumer> {
     }
 }
 
-/// Like [`milena::GroupConsumer`](crate::GroupConsumer), with blocking methods. Build it with `Consumer::builder(cluster).group(id)`.
+/// Like [`milena::GroupConsumer`](crate::GroupConsumer), with blocking methods. Build it with
+/// `Consumer::builder(cluster).group(id)`.
 #[derive(Debug)]
 pub struct GroupConsumer(crate::GroupConsumer);
 
@@ -238,7 +243,8 @@ impl GroupConsumer {
         wait(self.0.unsubscribe())
     }
 
-    /// Blocks until there are records of a partition. None when the consumer was closed through its [control](Self::control).
+    /// Blocks until there are records of a partition. None when the consumer was closed through its
+    /// [control](Self::control).
     ///
     /// # Errors
     /// Like [`GroupConsumer::poll`](crate::GroupConsumer::poll).
@@ -246,7 +252,8 @@ impl GroupConsumer {
         wait(self.0.poll())
     }
 
-    /// Marks the records of the last poll as handled, like [`GroupConsumer::mark_handled`](crate::GroupConsumer::mark_handled).
+    /// Marks the records of the last poll as handled, like
+    /// [`GroupConsumer::mark_handled`](crate::GroupConsumer::mark_handled).
     pub fn mark_handled(&self) {
         self.0.mark_handled();
     }
@@ -277,9 +284,11 @@ impl GroupConsumer {
         self.0.control()
     }
 
-    /// With auto-commit, commits the handled records. Then leaves the group. Takes at most `timeout`.
+    /// With auto-commit, commits the handled records. Then leaves the group. Takes at most
+    /// `timeout`.
     ///
-    /// The records of the last poll count as handled only after [`mark_handled`](Self::mark_handled).
+    /// The records of the last poll count as handled only after
+    /// [`mark_handled`](Self::mark_handled).
     ///
     /// # Errors
     /// Like [`GroupConsumer::close`](crate::GroupConsumer::close).

@@ -33,7 +33,8 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
-    /// The addresses of one or more brokers of the cluster: `host:port,host:port` (bootstrap.servers).
+    /// The addresses of one or more brokers of the cluster: `host:port,host:port`
+    /// (bootstrap.servers).
     pub fn new(bootstrap: impl AsRef<str>) -> Self {
         Self::default().set("bootstrap.servers", bootstrap.as_ref())
     }
@@ -44,7 +45,8 @@ impl ClientConfig {
         self.set("client.id", id)
     }
 
-    /// Encrypts all connections. `ssl.*` settings from [`set`](Self::set) are applied on top of `tls`.
+    /// Encrypts all connections. `ssl.*` settings from [`set`](Self::set) are applied on top of
+    /// `tls`.
     #[must_use]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.settings.security.tls = Some(tls);
@@ -58,8 +60,8 @@ impl ClientConfig {
         self
     }
 
-    /// Sets a setting that every client has by its Kafka name, such as `request.timeout.ms`. Building a client returns the first
-    /// error.
+    /// Sets a setting that every client has by its Kafka name, such as `request.timeout.ms`.
+    /// Building a client returns the first error.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.settings.set(key, value);
@@ -74,7 +76,10 @@ impl ClientConfig {
     }
 
     /// Converts these into the settings of one kind of client.
-    pub(crate) fn into_settings<C>(self, of: impl FnOnce(config::ClientConfig) -> C) -> Settings<C> {
+    pub(crate) fn into_settings<C>(
+        self,
+        of: impl FnOnce(config::ClientConfig) -> C,
+    ) -> Settings<C> {
         self.settings.map(of)
     }
 }
@@ -128,23 +133,28 @@ impl<C> Settings<C> {
     }
 }
 
-/// The settings of a group that a consumer's builder has received before it knows which kind of group the consumer joins, if any.
+/// The settings of a group that a consumer's builder has received before it knows which kind of
+/// group the consumer joins, if any.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredGroupSettings(Vec<(String, Secret)>);
 
 impl DeferredGroupSettings {
-    /// Keeps the setting if only members of consumer groups or share groups have it. Returns whether it has kept it.
+    /// Keeps the setting if only members of consumer groups or share groups have it. Returns
+    /// whether it has kept it.
     pub(crate) fn try_defer(&mut self, key: &str, value: &str) -> bool {
         let Some(entry) = CatalogEntry::find(key) else { return false };
-        let needs_group =
-            entry.clients.iter().all(|client| matches!(client, ClientScope::Group | ClientScope::Share));
+        let needs_group = entry
+            .clients
+            .iter()
+            .all(|client| matches!(client, ClientScope::Group | ClientScope::Share));
         if needs_group {
             self.0.push((key.to_owned(), Secret::new(value.to_owned())));
         }
         needs_group
     }
 
-    /// Sets the kept settings in their order. A kind of consumer that does not have one of them reports its usual error.
+    /// Sets the kept settings in their order. A kind of consumer that does not have one of them
+    /// reports its usual error.
     pub(crate) fn apply_to<C: SetByName>(self, settings: &mut Settings<C>) {
         for (key, value) in self.0 {
             settings.set(&key, value.expose());
@@ -153,12 +163,15 @@ impl DeferredGroupSettings {
 }
 
 impl<C: SetByName> Settings<C> {
-    /// Makes `finish` fail because the setting `group.id` and the argument of `group` or `share_group` differ.
+    /// Makes `finish` fail because the setting `group.id` and the argument of `group` or
+    /// `share_group` differ.
     ///
-    /// Neither may silently win. An operator who sets `group.id` to try a second instance beside the production one would otherwise have
-    /// it join the production group, where it takes records away from the real service.
+    /// Neither may silently win. An operator who sets `group.id` to try a second instance beside
+    /// the production one would otherwise have it join the production group, where it takes records
+    /// away from the real service.
     pub(crate) fn refuse_second_group_id(&mut self) {
-        let text = "`group.id` differs from the group that the program has chosen: remove the setting";
+        let text =
+            "`group.id` differs from the group that the program has chosen: remove the setting";
         self.error.get_or_insert(Error::new(ErrorKind::Config, text));
     }
 
@@ -175,8 +188,8 @@ impl<C: SetByName> Settings<C> {
 
         let resolved = Secret::new(self.providers.resolve(value)?);
         let has_references = resolved.expose() != value;
-        let unresolved =
-            has_references.then(|| UnresolvedValue { text: value.into(), providers: self.providers.clone() });
+        let unresolved = has_references
+            .then(|| UnresolvedValue { text: value.into(), providers: self.providers.clone() });
         if !self.security.set(key, resolved.expose(), unresolved) {
             self.config.set_by_name(key, resolved.expose())?;
             self.names.push(key.to_owned());
@@ -207,7 +220,8 @@ pub(crate) trait SetByName {
     /// Returns the settings that all clients have.
     fn client(&self) -> &config::ClientConfig;
 
-    /// Changes the defaults that depend on other settings. `names` are the settings that the user has set.
+    /// Changes the defaults that depend on other settings. `names` are the settings that the user
+    /// has set.
     fn derive_defaults(&mut self, _names: &[String]) {}
 }
 
@@ -261,8 +275,8 @@ mod tests {
         assert_eq!(consumer("acks", "all"), "`acks` is a setting of producers");
         assert_eq!(
             consumer("group.id", "g"),
-            "`group.id` is a setting of consumers in a group and share consumers. Set it on a consumer with `.group(id)`, or use \
-             `GroupConsumer::from_properties`."
+            "`group.id` is a setting of consumers in a group and share consumers. Set it on a \
+             consumer with `.group(id)`, or use `GroupConsumer::from_properties`."
         );
         let producer = Producer::builder("a:1").set("auto.offset.reset", "earliest").build();
         assert_eq!(error(producer.err()), "`auto.offset.reset` is a setting of consumers");
@@ -270,9 +284,11 @@ mod tests {
 
     #[test]
     fn group_consumer_is_built_from_properties() {
-        let settings = [("bootstrap.servers", "a:1"), ("group.id", "g"), ("auto.offset.reset", "earliest")];
+        let settings =
+            [("bootstrap.servers", "a:1"), ("group.id", "g"), ("auto.offset.reset", "earliest")];
         assert!(GroupConsumer::from_properties(settings).build().is_ok());
-        let error = GroupConsumer::from_properties([settings[0]]).build().expect_err("it has no group");
+        let error =
+            GroupConsumer::from_properties([settings[0]]).build().expect_err("it has no group");
         assert!(error.to_string().starts_with("`group.id` is empty"), "{error}");
     }
 }

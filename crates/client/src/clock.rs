@@ -9,15 +9,17 @@ use milena_core::time::{Instant, WallClock};
 use crate::machine::Machine;
 use crate::process::Process;
 
-/// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no second clock reading.
+/// A monotonic clock that can also calculate the wall-clock time. So a record's timestamp needs no
+/// second clock reading.
 #[derive(Debug)]
 pub(crate) struct Clock {
-    /// The process and the machine of the client. They are here because all handles of a client have its clock.
+    /// The process and the machine of the client. They are here because all handles of a client
+    /// have its clock.
     pub(crate) process: Process,
     pub(crate) machine: Machine,
     origin: StdInstant,
-    /// The wall-clock time at `origin` in milliseconds. Updated regularly, because the wall clock may be adjusted, and the monotonic clock
-    /// stops while the machine sleeps.
+    /// The wall-clock time at `origin` in milliseconds. Updated regularly, because the wall clock
+    /// may be adjusted, and the monotonic clock stops while the machine sleeps.
     wall_at_origin: AtomicI64,
     /// The time of the last update, in nanoseconds since `origin`.
     synced_at: AtomicU64,

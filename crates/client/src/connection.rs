@@ -1,4 +1,5 @@
-//! One task for each connection to a broker. It connects, writes and reads frames, and reports what happens. The core makes all decisions.
+//! One task for each connection to a broker. It connects, writes and reads frames, and reports what
+//! happens. The core makes all decisions.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -23,8 +24,8 @@ use crate::transport::{ChannelBuilder, Connector, ProgressReporter, alert_or};
 
 /// The maximum number of slices in one vectored write.
 const MAX_SLICES: usize = 64;
-/// The maximum size of a response in the first handshake, when the broker is not authenticated yet. The largest real one lists the
-/// brokers of the cluster.
+/// The maximum size of a response in the first handshake, when the broker is not authenticated yet.
+/// The largest real one lists the brokers of the cluster.
 const MAX_HANDSHAKE_FRAME: usize = 1 << 20;
 /// The minimum time between two reports that a part of a response has arrived.
 const PARTIAL_RESPONSE_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,7 +38,8 @@ pub(crate) struct Outgoing {
     pub(crate) is_handshake: bool,
 }
 
-/// Connects, then writes and reads frames until either side closes the connection. Reports everything to `events`.
+/// Connects, then writes and reads frames until either side closes the connection. Reports
+/// everything to `events`.
 ///
 /// The task ends when the core closes `frames`, or when the stream fails.
 pub(crate) async fn run<C: Connector>(
@@ -51,8 +53,8 @@ pub(crate) async fn run<C: Connector>(
     let serve = async {
         let stream = channels.connector.connect(broker, address).await?;
         let stream = ProgressReporter::new(stream, C::unsent_bytes, connection, &events);
-        // Report the connection before the TLS handshake. Otherwise the core would start more connections to a broker whose handshakes are
-        // already slow.
+        // Report the connection before the TLS handshake. Otherwise the core would start more
+        // connections to a broker whose handshakes are already slow.
         report(&events, Event::Connected { connection }).await?;
         let Some(tls) = &channels.security.tls else {
             return Connection::new(connection, stream, &events).run(&mut frames, max_frame).await;
@@ -65,7 +67,8 @@ pub(crate) async fn run<C: Connector>(
     };
     let Err(error) = serve.await else { return };
     let event = channels.explain_tls_failure(connection, &error).unwrap_or_else(|| {
-        // The client uses these two error kinds when it rejects data itself. The operating system never returns them.
+        // The client uses these two error kinds when it rejects data itself. The operating system
+        // never returns them.
         let is_hang_up = !matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
         Event::Disconnected { connection, reason: error.to_string(), is_hang_up }
     });
@@ -147,8 +150,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         }
     }
 
-    /// Reports progress when part of a response arrives. On a slow link, a fetch response can take longer than request.timeout.ms, and
-    /// every retry would time out too (behaviour unhealthy_65).
+    /// Reports progress when part of a response arrives. On a slow link, a fetch response can take
+    /// longer than request.timeout.ms, and every retry would time out too (behaviour unhealthy_65).
     async fn report_partial_response(&mut self) -> io::Result<()> {
         if self.inbox.is_empty()
             || !self.outbox.is_handshake_done
@@ -165,9 +168,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             return self.inbox.next_frame(max_frame).map_err(io::Error::other);
         }
         self.inbox.next_frame(MAX_HANDSHAKE_FRAME).map_err(|error| match error {
-            FrameError::TooLong { len, max } => {
-                io::Error::other(format!("response of {len} bytes in the handshake, but the limit is {max}"))
-            }
+            FrameError::TooLong { len, max } => io::Error::other(format!(
+                "response of {len} bytes in the handshake, but the limit is {max}"
+            )),
             error => io::Error::other(error),
         })
     }
@@ -204,7 +207,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
             }
             let mut slices = [IoSlice::new(&[]); MAX_SLICES];
             let count = self.outbox.slices(&mut slices);
-            let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, &slices[..count]))?;
+            let written =
+                ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, &slices[..count]))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
@@ -218,7 +222,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Connection<'a, S> {
         // The future has no state, so it can be recreated for each poll.
         match ready!(pin!(self.stream.read_buf(self.inbox.make_room())).poll(cx)) {
             Ok(0) => {}
-            // TLS without close_notify. Frames have a length, so an attacker cannot shorten one unnoticed.
+            // TLS without close_notify. Frames have a length, so an attacker cannot shorten one
+            // unnoticed.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
             result => return Poll::Ready(result.map(drop)),
         }
@@ -249,7 +254,8 @@ struct Chunk {
 }
 
 impl Outbox {
-    /// When this many chunks are waiting to be written, no more frames are taken from the driver's queue.
+    /// When this many chunks are waiting to be written, no more frames are taken from the driver's
+    /// queue.
     const CAPACITY: usize = 4 * MAX_SLICES;
 
     fn is_empty(&self) -> bool {
@@ -299,11 +305,14 @@ mod tests {
 
     use super::*;
 
-    /// Sends a request, and returns the error of the connection if the broker answers with a large frame and hangs up.
+    /// Sends a request, and returns the error of the connection if the broker answers with a large
+    /// frame and hangs up.
     async fn end_after_large_response(is_handshake: bool) -> String {
         let (stream, mut broker) = tokio::io::duplex(2 * MAX_HANDSHAKE_FRAME);
-        let ((events, _received), (requests, mut frames)) = (mpsc::channel(100), mpsc::unbounded_channel());
-        let request = Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
+        let ((events, _received), (requests, mut frames)) =
+            (mpsc::channel(100), mpsc::unbounded_channel());
+        let request =
+            Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
         assert!(requests.send(request).is_ok());
         broker.write_u32(MAX_HANDSHAKE_FRAME as u32 + 1).await.expect("writes");
         broker.write_all(&vec![0; MAX_HANDSHAKE_FRAME + 1]).await.expect("writes");
@@ -325,7 +334,8 @@ mod tests {
             let (stream, mut broker) = tokio::io::duplex(100);
             let ((events, mut received), (requests, mut frames)) =
                 (mpsc::channel(100), mpsc::unbounded_channel());
-            let request = Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
+            let request =
+                Outgoing { chunks: vec![Bytes::from_static(b"r")], notify: false, is_handshake };
             assert!(requests.send(request).is_ok());
             let respond = async {
                 for byte in [0, 0, 0, 6, 1, 2, 3, 4, 5, 6] {
@@ -380,33 +390,47 @@ mod tests {
         for number in 0..=u8::MAX {
             let chunks = vec![Bytes::from(vec![number; 4]), Bytes::from(vec![!number])];
             expected.extend(chunks.concat());
-            assert!(requests.send(Outgoing { chunks, notify: number % 4 == 0, is_handshake: false }).is_ok());
+            assert!(
+                requests
+                    .send(Outgoing { chunks, notify: number % 4 == 0, is_handshake: false })
+                    .is_ok()
+            );
         }
-        let connection =
-            Connection::new(ConnectionId(1), tokio::io::BufWriter::with_capacity(7, stream), &events);
+        let connection = Connection::new(
+            ConnectionId(1),
+            tokio::io::BufWriter::with_capacity(7, stream),
+            &events,
+        );
         let read_and_hang_up = async move {
             let mut written = vec![0; expected.len()];
-            let read =
-                tokio::time::timeout(std::time::Duration::from_secs(1), broker.read_exact(&mut written));
+            let read = tokio::time::timeout(
+                std::time::Duration::from_secs(1),
+                broker.read_exact(&mut written),
+            );
             read.await.expect("the last bytes are flushed").expect("reads");
             assert_eq!(written, expected);
             broker.write_u16(0).await.expect("writes");
         };
         let (ended, ()) = tokio::join!(connection.run(&mut frames, usize::MAX), read_and_hang_up);
         assert!(
-            ended.expect_err("the broker has hung up").to_string().ends_with("in the middle of a response")
+            ended
+                .expect_err("the broker has hung up")
+                .to_string()
+                .ends_with("in the middle of a response")
         );
         let reports: Vec<Event> = std::iter::from_fn(|| received.try_recv().ok()).collect();
         let [written @ .., Event::Progressed { .. }] = &reports[..] else { panic!("{reports:?}") };
         assert!(
-            written.len() == 64 && written.iter().all(|event| matches!(event, Event::Transmitted { .. }))
+            written.len() == 64
+                && written.iter().all(|event| matches!(event, Event::Transmitted { .. }))
         );
     }
 
     #[tokio::test(start_paused = true)]
     async fn stalled_stream_leaves_frames_in_the_queue() {
         let (stream, _broker) = tokio::io::duplex(1);
-        let ((events, _received), (requests, mut frames)) = (mpsc::channel(1), mpsc::unbounded_channel());
+        let ((events, _received), (requests, mut frames)) =
+            (mpsc::channel(1), mpsc::unbounded_channel());
         for _ in 0..Outbox::CAPACITY + 10 {
             let chunks = vec![Bytes::from_static(b"request")];
             assert!(requests.send(Outgoing { chunks, notify: false, is_handshake: false }).is_ok());

@@ -16,11 +16,13 @@ use crate::error::BoxError;
 
 /// Awaits a call to something that a processor's handler depends on, such as a database.
 ///
-/// If the call returns an error, or takes longer than the `handler_timeout`, the dependency is at fault and not the record. The
-/// processor then retries the record without using one of its attempts, so an outage never turns good records into dead letters.
+/// If the call returns an error, or takes longer than the `handler_timeout`, the dependency is at
+/// fault and not the record. The processor then retries the record without using one of its
+/// attempts, so an outage never turns good records into dead letters.
 ///
-/// If a record can cause an error, such as a violated constraint, let the call return a `HandlerError`, and make that error `permanent`.
-/// It keeps this meaning here, so the record becomes a dead letter. Every other error is an outage, and would be retried forever.
+/// If a record can cause an error, such as a violated constraint, let the call return a
+/// `HandlerError`, and make that error `permanent`. It keeps this meaning here, so the record
+/// becomes a dead letter. Every other error is an outage, and would be retried forever.
 ///
 /// ```
 /// # #[cfg(feature = "processor")]
@@ -39,16 +41,18 @@ use crate::error::BoxError;
 /// # }
 /// ```
 ///
-/// A task or a timeout returns the database's error inside its own `Ok` value, where it would be blamed on the record. So a call that
-/// returns a `Result` within a `Result` does not compile ("type annotations needed"). Flatten the two, as in
+/// A task or a timeout returns the database's error inside its own `Ok` value, where it would be
+/// blamed on the record. So a call that returns a `Result` within a `Result` does not compile
+/// ("type annotations needed"). Flatten the two, as in
 /// `dependency(async { Ok::<_, BoxError>(spawn_blocking(query).await??) })`.
 ///
-/// The handler must await this function itself. Milena's producer and its schema serializers need no wrapping, because they report their
-/// own outages.
+/// The handler must await this function itself. Milena's producer and its schema serializers need
+/// no wrapping, because they report their own outages.
 ///
 /// # Errors
-/// The error of the call, which can be a `HandlerError` or anything that converts to a [`BoxError`]. A processor also recognises it as the
-/// source of another error, and within an `anyhow::Error`.
+/// The error of the call, which can be a `HandlerError` or anything that converts to a
+/// [`BoxError`]. A processor also recognises it as the source of another error, and within an
+/// `anyhow::Error`.
 pub async fn dependency<T, E: IntoDependencyError, FlattenTheNestedResult>(
     call: impl IntoFuture<Output = Result<T, E>>,
 ) -> Result<T, DependencyError>
@@ -58,7 +62,8 @@ where
     let _mark = WaitMark::for_dependency();
     let result = call.await.map_err(E::into_dependency_error);
     with_open_waits(|waits| {
-        // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide that another one hangs.
+        // Calls that overlap count as one. Otherwise the answers of a healthy dependency would hide
+        // that another one hangs.
         let is_last = Arc::strong_count(&waits.dependencies) == 2;
         if is_last {
             let is_outage = result.as_ref().is_err_and(|error| error.bad_record.is_none());
@@ -84,8 +89,9 @@ impl<E: Into<BoxError>> IntoDependencyError for E {
 
 /// Keeps [`dependency`] from accepting a nested `Result`. It is not part of the API.
 ///
-/// Rust has no negative bounds. Instead, two implementations apply to a `Result`, so the compiler cannot infer the parameter. Its error
-/// shows the name of that parameter and the line of the bound, which is why both contain advice.
+/// Rust has no negative bounds. Instead, two implementations apply to a `Result`, so the compiler
+/// cannot infer the parameter. Its error shows the name of that parameter and the line of the
+/// bound, which is why both contain advice.
 #[doc(hidden)]
 pub trait NotAResult<Choice> {}
 
@@ -97,7 +103,8 @@ impl<T, E> NotAResult<DependencyError> for Result<T, E> {}
 #[derive(Debug)]
 pub struct DependencyError {
     pub(crate) cause: BoxError,
-    /// Set if the call has blamed a record, with `HandlerError::permanent` or `HandlerError::bad_record`.
+    /// Set if the call has blamed a record, with `HandlerError::permanent` or
+    /// `HandlerError::bad_record`.
     pub(crate) bad_record: Option<BadRecord>,
 }
 
@@ -135,13 +142,17 @@ pub(crate) struct BadRecord {
 impl BadRecord {
     /// Looks for this mark in an error and its sources.
     pub(crate) fn find_in<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
-        std::iter::successors(Some(error), |&error| error.source()).find_map(<dyn Error>::downcast_ref)
+        std::iter::successors(Some(error), |&error| error.source())
+            .find_map(<dyn Error>::downcast_ref)
     }
 }
 
 /// Identifies a record within a batch.
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "processor"), expect(dead_code, reason = "only a processor names records"))]
+#[cfg_attr(
+    not(feature = "processor"),
+    expect(dead_code, reason = "only a processor names records")
+)]
 pub(crate) struct RecordName {
     pub(crate) partition: TopicPartition,
     pub(crate) offset: i64,
@@ -162,7 +173,8 @@ thread_local! {
 
 /// Returns None outside a handler.
 fn with_open_waits<T>(access: impl FnOnce(&mut OpenWaits) -> T) -> Option<T> {
-    // A producer can be flushed by the destructor of another thread-local value, when this one is already gone.
+    // A producer can be flushed by the destructor of another thread-local value, when this one is
+    // already gone.
     CURRENT.try_with(|current| current.borrow_mut().as_mut().map(access)).ok()?
 }
 
@@ -175,8 +187,9 @@ pub(crate) enum CallEnd {
 
 /// Counts the [`WaitMark`]s of one handler: each of them holds a reference.
 ///
-/// A flag that is set during a poll would not be enough. A combinator such as `FuturesUnordered` polls only the futures that were
-/// woken, so a handler can be polled without reaching the call that it still waits for.
+/// A flag that is set during a poll would not be enough. A combinator such as `FuturesUnordered`
+/// polls only the futures that were woken, so a handler can be polled without reaching the call
+/// that it still waits for.
 #[derive(Debug, Default)]
 pub(crate) struct OpenWaits {
     dependencies: Arc<()>,
@@ -187,7 +200,8 @@ pub(crate) struct OpenWaits {
     pub(crate) call_end: Option<CallEnd>,
 }
 
-/// While this value lives, the handler that has created it counts as waiting. Outside a handler, there is none.
+/// While this value lives, the handler that has created it counts as waiting. Outside a handler,
+/// there is none.
 #[derive(Debug)]
 pub(crate) struct WaitMark {
     _reference: Arc<()>,
@@ -209,8 +223,9 @@ impl WaitMark {
 
 /// A waker that marks its handler as waiting for as long as the producer holds it.
 ///
-/// The `Delivery` cannot hold the mark itself. A handler may poll it once, for example in a `select!`, keep it, and then hang elsewhere.
-/// Nothing would remove that mark when the record is acknowledged, and the handler would never time out.
+/// The `Delivery` cannot hold the mark itself. A handler may poll it once, for example in a
+/// `select!`, keep it, and then hang elsewhere. Nothing would remove that mark when the record is
+/// acknowledged, and the handler would never time out.
 #[derive(Debug)]
 pub(crate) struct DeliveryWaker {
     target: Waker,
@@ -222,7 +237,9 @@ impl DeliveryWaker {
     pub(crate) fn wrap(target: &Waker) -> Option<Waker> {
         with_open_waits(|waits| {
             waits.delivery_waker.take_if(|newest| !newest.target.will_wake(target));
-            let create = || Arc::new(Self { target: target.clone(), _mark: WaitMark::new(&waits.producers) });
+            let create = || {
+                Arc::new(Self { target: target.clone(), _mark: WaitMark::new(&waits.producers) })
+            };
             Waker::from(Arc::clone(waits.delivery_waker.get_or_insert_with(create)))
         })
     }
@@ -249,7 +266,8 @@ impl OpenWaits {
     }
 
     pub(crate) fn cause(&self) -> WaitCause {
-        let has_unused_mark = self.delivery_waker.as_ref().is_some_and(|waker| Arc::strong_count(waker) == 1);
+        let has_unused_mark =
+            self.delivery_waker.as_ref().is_some_and(|waker| Arc::strong_count(waker) == 1);
         if Arc::strong_count(&self.producers) > 1 + usize::from(has_unused_mark) {
             WaitCause::Producer
         } else if Arc::strong_count(&self.dependencies) > 1 {

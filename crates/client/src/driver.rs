@@ -1,7 +1,7 @@
 //! The driver: runs an engine with its sockets on a separate thread.
 //!
-//! The driver needs its own thread. A task on the caller's runtime would not run while the caller does not yield
-//! (`send` seldom waits), and blocking code of the caller would delay requests.
+//! The driver needs its own thread. A task on the caller's runtime would not run while the caller
+//! does not yield (`send` seldom waits), and blocking code of the caller would delay requests.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -30,26 +30,29 @@ use crate::meters::DriverMeter;
 use crate::security::SaslExchange;
 use crate::transport::{ChannelBuilder, Connector};
 
-/// The maximum number of events that wait for the driver. When the queue is full, connections stop reading.
+/// The maximum number of events that wait for the driver. When the queue is full, connections stop
+/// reading.
 const EVENT_QUEUE: usize = 1024;
 /// The maximum number of events that the engine handles before it runs its next turn.
 const EVENTS_PER_TURN: usize = 256;
 
-/// How much time the driver may spend on jobs itself between two waits, during which its connections neither read nor write. Handing a job
-/// to another thread costs more CPU time than compressing a few records does. If the jobs grow, they move to other threads by themselves.
+/// How much time the driver may spend on jobs itself between two waits, during which its
+/// connections neither read nor write. Handing a job to another thread costs more CPU time than
+/// compressing a few records does. If the jobs grow, they move to other threads by themselves.
 const INLINE_TIME_MAX: Duration = Duration::from_micros(500);
 
-/// If the driver wakes this long after its last turn, the process may have been stopped or busy, and its connections
-/// could not read either.
+/// If the driver wakes this long after its last turn, the process may have been stopped or busy,
+/// and its connections could not read either.
 const LATE: Duration = Duration::from_millis(10);
-/// How often a late driver yields, so that its connections can read: the runtime first checks the sockets, then runs
-/// the connections. The third time is a reserve.
+/// How often a late driver yields, so that its connections can read: the runtime first checks the
+/// sockets, then runs the connections. The third time is a reserve.
 const YIELDS_WHEN_LATE: usize = 3;
 
 /// Reports when a driver's thread has ended.
 #[derive(Clone, Debug)]
 pub(crate) struct DriverHandle {
-    /// A semaphore without permits, which is closed when the driver ends. A watch channel would wake its waiters in random order.
+    /// A semaphore without permits, which is closed when the driver ends. A watch channel would
+    /// wake its waiters in random order.
     alive: Arc<Semaphore>,
 }
 
@@ -111,9 +114,9 @@ pub(crate) fn spawn<E: Engine + 'static, C: Connector>(
     Ok(DriverHandle { alive })
 }
 
-/// The driver's runtime. Dropping it does not wait for its threads: one may hang in the system's DNS resolver for
-/// minutes. Also, if the driver's thread cannot be started, the runtime is dropped in the caller's task, which must
-/// not block.
+/// The driver's runtime. Dropping it does not wait for its threads: one may hang in the system's
+/// DNS resolver for minutes. Also, if the driver's thread cannot be started, the runtime is dropped
+/// in the caller's task, which must not block.
 struct OwnRuntime(Option<tokio::runtime::Runtime>);
 
 impl Drop for OwnRuntime {
@@ -272,7 +275,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         // After a pause of the process, timeouts have expired although responses have arrived.
         // Read them first, as Kafka's client does.
         // Otherwise the engine would take all brokers for unresponsive and close their connections.
-        // It would also send new records on connections that the brokers have closed meanwhile (behaviour unhealthy_64).
+        // It would also send new records on connections that the brokers have closed meanwhile
+        // (behaviour unhealthy_64).
         if self.clock.now() >= last_turn_at + LATE {
             for _ in 0..YIELDS_WHEN_LATE {
                 yield_now().await;
@@ -281,7 +285,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         let now = self.clock.now();
         let rest = std::iter::from_fn(|| self.events.try_recv().ok());
         for event in first.into_iter().chain(rest).take(EVENTS_PER_TURN) {
-            if let Event::Disconnected { connection, .. } | Event::TlsFailed { connection, .. } = &event {
+            if let Event::Disconnected { connection, .. } | Event::TlsFailed { connection, .. } =
+                &event
+            {
                 self.connections.remove(connection);
             }
             self.engine.handle_event(event, now);
@@ -297,12 +303,23 @@ impl<E: Engine, C: Connector> Driver<E, C> {
                 let (report, max_frame) = (self.report.clone(), self.max_frame);
                 let _task = OwnedTask::spawn(&self.clock.machine, async move {
                     let broker = HostPort { host: &name, port };
-                    connection::run(connection, &channels, (broker, address), queue, report, max_frame).await;
+                    connection::run(
+                        connection,
+                        &channels,
+                        (broker, address),
+                        queue,
+                        report,
+                        max_frame,
+                    )
+                    .await;
                 });
                 self.connections.insert(connection, Handle { frames, _task, host, login: None });
             }
             Command::Transmit { connection, frame, notify, is_handshake } => {
-                self.transmit(connection, Outgoing { chunks: frame.into_chunks(), notify, is_handshake });
+                self.transmit(
+                    connection,
+                    Outgoing { chunks: frame.into_chunks(), notify, is_handshake },
+                );
             }
             Command::Sasl { connection, command } => self.continue_login(connection, command),
             Command::Close { connection } => drop(self.connections.remove(&connection)),
@@ -310,7 +327,8 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         }
     }
 
-    /// Runs a job at once if it fits into the time that is left for that, and otherwise on another thread.
+    /// Runs a job at once if it fits into the time that is left for that, and otherwise on another
+    /// thread.
     fn run_job(&mut self, mut job: Box<dyn Job>) {
         let expected_time = job.expected_time();
         if expected_time < self.inline_time_left && self.clock.machine.allows_inline_jobs() {
@@ -351,7 +369,9 @@ impl<E: Engine, C: Connector> Driver<E, C> {
         let Some(handle) = self.connections.get_mut(&connection) else { return };
         match command {
             SaslCommand::Start => {
-                let Some(authenticator) = self.channels.security.authenticator.clone() else { return };
+                let Some(authenticator) = self.channels.security.authenticator.clone() else {
+                    return;
+                };
                 let (sender, replies) = mpsc::channel(1);
                 let exchange = SaslExchange { connection, events: self.report.clone(), replies };
                 let host = Arc::clone(&handle.host);
@@ -399,7 +419,8 @@ mod tests {
     use super::*;
     use crate::transport::TcpConnector;
 
-    /// An engine that connects, sends a hundred frames in one turn, and ends when the connection ends.
+    /// An engine that connects, sends a hundred frames in one turn, and ends when the connection
+    /// ends.
     struct Burst {
         frame: Frame,
         commands: VecDeque<Command>,
@@ -455,8 +476,8 @@ mod tests {
         }
     }
 
-    /// An engine that sends a request, and then blocks its thread until the response has arrived and the timeout has expired.
-    /// It reports which of them it handles first.
+    /// An engine that sends a request, and then blocks its thread until the response has arrived
+    /// and the timeout has expired. It reports which of them it handles first.
     struct StandsStill {
         clock: Arc<Clock>,
         commands: VecDeque<Command>,
@@ -519,7 +540,8 @@ mod tests {
     }
 
     #[test]
-    fn responses_are_handled_before_timeouts_after_a_pause() -> Result<(), Box<dyn std::error::Error>> {
+    fn responses_are_handled_before_timeouts_after_a_pause()
+    -> Result<(), Box<dyn std::error::Error>> {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let clock = Arc::new(Clock::new());
@@ -559,8 +581,8 @@ mod tests {
         Ok(())
     }
 
-    /// An engine whose thread stands still until the peer has closed the connection and a caller has queued a record.
-    /// It reports whether it knows of the close in its next turn.
+    /// An engine whose thread stands still until the peer has closed the connection and a caller
+    /// has queued a record. It reports whether it knows of the close in its next turn.
     struct WakesWithRecord {
         clock: Arc<Clock>,
         signal: Arc<Signal>,
@@ -603,7 +625,8 @@ mod tests {
     }
 
     #[test]
-    fn unhealthy_64_close_is_noticed_before_a_send_after_a_pause() -> Result<(), Box<dyn std::error::Error>> {
+    fn unhealthy_64_close_is_noticed_before_a_send_after_a_pause()
+    -> Result<(), Box<dyn std::error::Error>> {
         let peer = std::net::TcpListener::bind("127.0.0.1:0")?;
         let (clock, signal) = (Arc::new(Clock::new()), Arc::<Signal>::default());
         let (connection, address) = (ConnectionId(1), peer.local_addr()?);

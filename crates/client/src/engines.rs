@@ -1,4 +1,5 @@
-//! Access to the cores of the clients, for Milena's other crates. It is not part of the API, and may change in any release.
+//! Access to the cores of the clients, for Milena's other crates. It is not part of the API, and
+//! may change in any release.
 
 use std::time::Duration;
 
@@ -36,7 +37,8 @@ pub fn producer_core(producer: &Producer) -> &ProducerShared {
     &producer.shared
 }
 
-/// Like [`Producer::try_send`], for a record that has already waited for this part of delivery.timeout.ms.
+/// Like [`Producer::try_send`], for a record that has already waited for this part of
+/// delivery.timeout.ms.
 #[inline]
 pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Result<Delivery> {
     if age.is_zero() {
@@ -46,7 +48,8 @@ pub fn try_send(producer: &Producer, record: Record<'_>, age: Duration) -> Resul
     }
 }
 
-/// Requests the missing metadata of a topic. Returns the error that [`Producer::try_send`] has for it.
+/// Requests the missing metadata of a topic. Returns the error that [`Producer::try_send`] has for
+/// it.
 pub fn request_metadata(producer: &Producer, topic: &str) -> Error {
     producer.request_metadata(topic, None)
 }
@@ -61,8 +64,8 @@ pub fn now(control: &GroupControl) -> Instant {
     control.clock.now()
 }
 
-/// Like [`GroupControl::commit_offsets`], but the commit starts with the call, not with the first poll, and each partition succeeds or
-/// fails on its own.
+/// Like [`GroupControl::commit_offsets`], but the commit starts with the call, not with the first
+/// poll, and each partition succeeds or fails on its own.
 pub fn commit(
     control: &GroupControl,
     offsets: RecordOffsets,
@@ -77,7 +80,8 @@ pub fn record_origin(record: &ConsumerRecord) -> RecordOrigin {
     record.origin
 }
 
-/// Decodes the batches that a streaming poll has returned. The consumer's position moves with each record.
+/// Decodes the batches that a streaming poll has returned. The consumer's position moves with each
+/// record.
 #[derive(Debug)]
 pub struct FetchedRecords {
     records: ConsumerRecords,
@@ -96,8 +100,8 @@ impl FetchedRecords {
 impl Iterator for FetchedRecords {
     type Item = Result<ConsumerRecord>;
 
-    /// Returns None at the end, and after a seek, a pause or a revocation. The last record also moves the position past the transaction
-    /// markers that follow it.
+    /// Returns None at the end, and after a seek, a pause or a revocation. The last record also
+    /// moves the position past the transaction markers that follow it.
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let next = self.cursor.next(&self.records);
@@ -110,7 +114,8 @@ impl Iterator for FetchedRecords {
     }
 }
 
-/// Parses the value of milena.socks5.proxy, for the client of a schema registry. Returns `None` if it is empty.
+/// Parses the value of milena.socks5.proxy, for the client of a schema registry. Returns `None` if
+/// it is empty.
 ///
 /// # Errors
 /// The value is no address.

@@ -14,8 +14,8 @@
 //!
 //! # Produce
 //!
-//! `send_and_wait` returns a record's partition and offset when the broker has acknowledged it. The producer is
-//! idempotent: a record that is sent again is written only once, and in order.
+//! `send_and_wait` returns a record's partition and offset when the broker has acknowledged it. The
+//! producer is idempotent: a record that is sent again is written only once, and in order.
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
@@ -31,8 +31,8 @@
 //! # }
 //! ```
 //!
-//! For many records from one task, [`Producer::send`] only queues a record and returns its [`Delivery`]. See also
-//! [`Deliveries`](producer::Deliveries) and [`Producer::send_all`].
+//! For many records from one task, [`Producer::send`] only queues a record and returns its
+//! [`Delivery`]. See also [`Deliveries`](producer::Deliveries) and [`Producer::send_all`].
 //!
 //! # Consume
 //!
@@ -53,8 +53,9 @@
 //! # }
 //! ```
 //!
-//! A member of a group commits handled records automatically. A new group starts at the end of each partition, so it reads only new
-//! records. [`GroupConsumerBuilder::auto_offset_reset`] changes that.
+//! A member of a group commits handled records automatically. A new group starts at the end of each
+//! partition, so it reads only new records. [`GroupConsumerBuilder::auto_offset_reset`] changes
+//! that.
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
@@ -94,9 +95,11 @@
 //!
 //! # Settings
 //!
-//! Each builder has methods for common settings, and [`set`](ProducerBuilder::set) for all settings by their Kafka names. `build`
-//! returns an error if a setting is invalid. [`ClientConfig`] contains the settings that several clients of a cluster have in
-//! common. [`properties::read`] reads the files of Java's clients. For a secured cluster, see [`Tls`](security::Tls) and [`Sasl`](security::Sasl).
+//! Each builder has methods for common settings, and [`set`](ProducerBuilder::set) for all settings
+//! by their Kafka names. `build` returns an error if a setting is invalid. [`ClientConfig`]
+//! contains the settings that several clients of a cluster have in common. [`properties::read`]
+//! reads the files of Java's clients. For a secured cluster, see [`Tls`](security::Tls) and
+//! [`Sasl`](security::Sasl).
 //!
 //! ```no_run
 //! # async fn run() -> milena::Result<()> {
@@ -138,11 +141,13 @@
 //!
 //! # Runtimes
 //!
-//! Every future can be polled on any executor. The client has its own thread for connections and timeouts. All futures can be
-//! used in `select!`: the documentation of each method explains what happens when its future is dropped.
+//! Every future can be polled on any executor. The client has its own thread for connections and
+//! timeouts. All futures can be used in `select!`: the documentation of each method explains what
+//! happens when its future is dropped.
 //!
-//! Problems that may need an operator are logged with `tracing` at `warn`: unreachable brokers, missing topics, and failed records
-//! whose [`Delivery`] was dropped. To see them, install a subscriber, such as `tracing_subscriber::fmt::init()`.
+//! Problems that may need an operator are logged with `tracing` at `warn`: unreachable brokers,
+//! missing topics, and failed records whose [`Delivery`] was dropped. To see them, install a
+//! subscriber, such as `tracing_subscriber::fmt::init()`.
 //!
 //! # Coming from rdkafka
 //!
@@ -159,8 +164,9 @@
 //! | `fetch_metadata`, `fetch_watermarks` | [`Admin::list_topics`], [`Admin::list_offsets`] |
 //! | `ClientConfig::set` | [`ClientConfig::set`]: Kafka's names and defaults. The error of a name of librdkafka says what to do |
 //!
-//! Some defaults differ: consumers return aborted records, the producer is idempotent, and keys go to the partitions that Java's
-//! client selects. See [`ProducerBuilder::key_partitioner`] to keep those of librdkafka.
+//! Some defaults differ: consumers return aborted records, the producer is idempotent, and keys go
+//! to the partitions that Java's client selects. See [`ProducerBuilder::key_partitioner`] to keep
+//! those of librdkafka.
 #![deny(unsafe_code)]
 
 pub mod admin;

@@ -1,6 +1,8 @@
-//! The machine of a client: time, random numbers, tasks, blocking work and names. A simulation replaces it, and the sockets too.
+//! The machine of a client: time, random numbers, tasks, blocking work and names. A simulation
+//! replaces it, and the sockets too.
 //!
-//! Without the feature `simulation`, a [`Machine`] is a zero-sized type and costs nothing. TLS and SASL always use the real machine.
+//! Without the feature `simulation`, a [`Machine`] is a zero-sized type and costs nothing. TLS and
+//! SASL always use the real machine.
 
 use std::io;
 use std::net::SocketAddr;
@@ -66,8 +68,8 @@ impl Machine {
         std::thread::available_parallelism().map_or(1, NonZero::get)
     }
 
-    /// Whether the driver may run short jobs itself. Most jobs of a simulation are short, so it often says no. They then take a random time
-    /// and overtake each other, as large ones do.
+    /// Whether the driver may run short jobs itself. Most jobs of a simulation are short, so it
+    /// often says no. They then take a random time and overtake each other, as large ones do.
     pub(crate) fn allows_inline_jobs(&self) -> bool {
         #[cfg(feature = "simulation")]
         if let Some(world) = &self.world {
@@ -89,7 +91,8 @@ impl Machine {
         runtime.spawn(task)
     }
 
-    /// Runs `work` on another thread. Returns `None` if it has panicked, or if the runtime has ended.
+    /// Runs `work` on another thread. Returns `None` if it has panicked, or if the runtime has
+    /// ended.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

@@ -1,6 +1,7 @@
 //! What a client knows about its cluster: brokers, topics and leaders.
 //!
-//! The method `metadata` of each client returns a [`MetadataWatch`]. Its [`MetadataView`] contains the [`Cluster`].
+//! The method `metadata` of each client returns a [`MetadataWatch`]. Its [`MetadataView`] contains
+//! the [`Cluster`].
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -45,7 +46,8 @@ impl MetadataWatch {
         self.clock.now() - view.updated_at
     }
 
-    /// Requests a refresh. To wait for it, call [`changed`](Self::changed) with the current version.
+    /// Requests a refresh. To wait for it, call [`changed`](Self::changed) with the current
+    /// version.
     pub fn refresh(&self) {
         if self.clock.process.is_forked() {
             return;
@@ -62,8 +64,8 @@ impl MetadataWatch {
         self.handle.take_refreshes()
     }
 
-    /// Waits until TLS or the login fails at all brokers, and returns the error. If the client has logged in before, its logins must
-    /// fail for two minutes. Dropping the future has no effect.
+    /// Waits until TLS or the login fails at all brokers, and returns the error. If the client has
+    /// logged in before, its logins must fail for two minutes. Dropping the future has no effect.
     pub async fn authentication_failed(&self) -> Error {
         if self.clock.process.is_forked() {
             return fork_error(false);
@@ -123,7 +125,10 @@ impl MetadataWatch {
 }
 
 /// Waits for a call, unless TLS or the login fails at all brokers first (behaviour security_30).
-pub(crate) async fn unless_refused<T>(metadata: &MetadataHandle, call: impl Future<Output = T>) -> Result<T> {
+pub(crate) async fn unless_refused<T>(
+    metadata: &MetadataHandle,
+    call: impl Future<Output = T>,
+) -> Result<T> {
     let (mut call, mut watch) = (pin!(call), None);
     poll_fn(|cx| {
         if let Poll::Ready(outcome) = call.as_mut().poll(cx) {

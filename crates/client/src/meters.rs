@@ -71,8 +71,8 @@ impl Drop for CallTimer<'_> {
     }
 }
 
-/// Measures the iterations ("turns") of the driver's event loop. The runtime knows how long the thread has worked, including the tasks of
-/// the connections.
+/// Measures the iterations ("turns") of the driver's event loop. The runtime knows how long the
+/// thread has worked, including the tasks of the connections.
 pub(crate) struct DriverMeter {
     metrics: Arc<ClientMetrics>,
     runtime: tokio::runtime::RuntimeMetrics,
@@ -105,7 +105,8 @@ impl DriverMeter {
     }
 }
 
-/// Passes the metrics to the `metrics` facade each second. The recorder runs on another thread, so that it cannot delay requests.
+/// Passes the metrics to the `metrics` facade each second. The recorder runs on another thread, so
+/// that it cannot delay requests.
 #[cfg(feature = "metrics")]
 pub(crate) async fn publish_periodically(metrics: Arc<ClientMetrics>, clock: Arc<Clock>) {
     loop {

@@ -1,6 +1,7 @@
 //! [`Process`]: recognizes a client that the child of a `fork` has inherited (behaviour connections_61).
 //!
-//! The child has no driver thread, and that thread may have held any lock. So an inherited client must not wait and must not lock.
+//! The child has no driver thread, and that thread may have held any lock. So an inherited client
+//! must not wait and must not lock.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -39,22 +40,26 @@ impl Process {
     }
 }
 
-/// The error of a client or a delivery in the child of a `fork`. The parent may still send a record that was queued.
+/// The error of a client or a delivery in the child of a `fork`. The parent may still send a record
+/// that was queued.
 #[cold]
 pub(crate) fn fork_error(maybe_written: bool) -> Error {
-    let text = "the client was created before a fork, and works only in the parent process: create a new client after the fork";
+    let text = "the client was created before a fork, and works only in the parent process: \
+        create a new client after the fork";
     Error::new(ErrorKind::Closed, text).fatal(true).with_maybe_written(maybe_written)
 }
 
 #[cfg(unix)]
 #[allow(
     unsafe_code,
-    reason = "the standard library has no fork hook, and getpid would cost a system call for each record"
+    reason = "the standard library has no fork hook, and getpid would cost a system call for each \
+        record"
 )]
 fn count_forks() {
     type Hook = Option<extern "C" fn()>;
 
-    // SAFETY: this is the signature in POSIX. The only hook changes an atomic, which is allowed in the child of a fork.
+    // SAFETY: this is the signature in POSIX. The only hook changes an atomic, which is allowed in
+    // the child of a fork.
     unsafe extern "C" {
         safe fn pthread_atfork(prepare: Hook, parent: Hook, child: Hook) -> std::ffi::c_int;
     }

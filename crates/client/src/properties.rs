@@ -33,7 +33,8 @@ pub enum ClientKind {
     ShareConsumer,
 }
 
-/// Returns the kinds of clients that have a setting. A builder refuses the settings of other kinds, so use this to split a shared file.
+/// Returns the kinds of clients that have a setting. A builder refuses the settings of other kinds,
+/// so use this to split a shared file.
 ///
 /// ```
 /// use milena::properties::{ClientKind, clients_of};
@@ -57,7 +58,9 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
         (ClientKind::Admin, AdminConfig::default().set(key, "")),
     ] {
         match outcome {
-            _ if key.starts_with(config_providers::PREFIX) || is_security_setting(key) => clients.push(kind),
+            _ if key.starts_with(config_providers::PREFIX) || is_security_setting(key) => {
+                clients.push(kind)
+            }
             Err(
                 error @ (ConfigError::Unknown { .. }
                 | ConfigError::Renamed { .. }
@@ -76,7 +79,8 @@ pub fn clients_of(key: &str) -> Result<Vec<ClientKind>> {
     Ok(clients)
 }
 
-/// Passes all settings to a builder. The providers come first, because any other value can refer to them.
+/// Passes all settings to a builder. The providers come first, because any other value can refer to
+/// them.
 pub(crate) fn set_all<B, K: AsRef<str>, V: AsRef<str>>(
     builder: B,
     properties: impl IntoIterator<Item = (K, V)>,
@@ -84,7 +88,9 @@ pub(crate) fn set_all<B, K: AsRef<str>, V: AsRef<str>>(
 ) -> B {
     let mut properties: Vec<_> = properties.into_iter().collect();
     properties.sort_by_key(|(key, _)| !key.as_ref().starts_with(config_providers::PREFIX));
-    properties.iter().fold(builder, |builder, (key, value)| set(builder, key.as_ref(), value.as_ref()))
+    properties
+        .iter()
+        .fold(builder, |builder, (key, value)| set(builder, key.as_ref(), value.as_ref()))
 }
 
 /// Reads a file such as `producer.properties`: the names and values of settings, in order.
@@ -107,13 +113,14 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
     // Java reads such files as ISO 8859-1, but most files are UTF-8 today.
     let text = String::from_utf8(bytes)
         .unwrap_or_else(|error| error.into_bytes().iter().map(|&b| char::from(b)).collect());
-    // Remove a leading byte order mark. Editors on Windows write a byte order mark, which would become a part of the first name.
+    // Remove a leading byte order mark. Editors on Windows write a byte order mark, which would
+    // become a part of the first name.
     milena_settings::properties::parse(text.trim_start_matches('\u{feff}'))
         .map_err(|error| unreadable(&source, &error))
 }
 
-/// Parses text in the format of Java's `Properties`: `key=value` lines, `#` and `!` for comments, `\` for escapes, and at the end
-/// of a line to continue it.
+/// Parses text in the format of Java's `Properties`: `key=value` lines, `#` and `!` for comments,
+/// `\` for escapes, and at the end of a line to continue it.
 ///
 /// ```
 /// let settings = milena::properties::parse("# for tests\nlinger.ms = 5\nbootstrap.servers=a:9092,\\\n    b:9092\n")?;
@@ -123,7 +130,8 @@ pub fn read(path: impl AsRef<Path>) -> Result<Vec<(String, String)>> {
 /// ```
 ///
 /// # Errors
-/// A `\u` is not followed by four hexadecimal digits, as in `C:\users`. Java refuses that too. The text names the line.
+/// A `\u` is not followed by four hexadecimal digits, as in `C:\users`. Java refuses that too. The
+/// text names the line.
 pub fn parse(text: &str) -> Result<Vec<(String, String)>> {
     milena_settings::properties::parse(text).map_err(|error| unreadable("the text", &error))
 }
@@ -139,7 +147,10 @@ mod tests {
     #[test]
     fn malformed_escape_error_names_the_line_and_the_way_out() {
         let error = parse("acks=1\nssl.keystore.location=C:\\users\\me").unwrap_err().to_string();
-        assert!(error.contains("line 2") && error.contains(r"write `\\` for each backslash"), "{error}");
+        assert!(
+            error.contains("line 2") && error.contains(r"write `\\` for each backslash"),
+            "{error}"
+        );
     }
 
     #[test]

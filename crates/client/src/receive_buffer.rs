@@ -10,21 +10,25 @@ use milena_protocol::frame::{FrameError, FrameReader};
 
 /// The minimum free space for a read. A larger frame gets a buffer of its own.
 const READ_CHUNK: usize = 64 << 10;
-/// The free space after a large frame. With less, [`FrameReader`] would grow the buffer just before the frame is complete.
+/// The free space after a large frame. With less, [`FrameReader`] would grow the buffer just before
+/// the frame is complete.
 const READ_MARGIN: usize = 4 << 10;
 /// The number of buffers of large frames that a connection keeps.
 const RING_SIZE: usize = 4;
 
 /// The received bytes that do not form a complete frame yet.
 ///
-/// Large frames reuse a ring of buffers. Growing a new buffer for each would copy the frame, and cost a page fault for each 4 KiB.
-/// The limits of consumers count the bytes of frames, so a frame keeps at most about twice its size in memory (behaviour consumer_94).
+/// Large frames reuse a ring of buffers. Growing a new buffer for each would copy the frame, and
+/// cost a page fault for each 4 KiB. The limits of consumers count the bytes of frames, so a frame
+/// keeps at most about twice its size in memory (behaviour consumer_94).
 #[derive(Default)]
 pub(crate) struct ReceiveBuffer {
     bytes: BytesMut,
-    /// The buffers of the last large frames, oldest first. Each is free when the application has dropped its records.
+    /// The buffers of the last large frames, oldest first. Each is free when the application has
+    /// dropped its records.
     ring: VecDeque<BytesMut>,
-    /// A length field may be wrong. So only complete frames decide how much memory is allocated in advance.
+    /// A length field may be wrong. So only complete frames decide how much memory is allocated in
+    /// advance.
     largest_frame: usize,
 }
 
@@ -35,9 +39,11 @@ impl ReceiveBuffer {
 
     /// Returns the buffer for the next read.
     pub(crate) fn make_room(&mut self) -> &mut BytesMut {
-        let length = self.bytes.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
+        let length =
+            self.bytes.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
         let needed = length.saturating_add(size_of::<u32>() + READ_MARGIN);
-        if length > READ_CHUNK && length / 2 <= self.largest_frame && self.bytes.capacity() < needed {
+        if length > READ_CHUNK && length / 2 <= self.largest_frame && self.bytes.capacity() < needed
+        {
             let mut buffer = self.take_buffer(needed);
             buffer.extend_from_slice(&self.bytes);
             self.bytes = buffer;
@@ -50,7 +56,9 @@ impl ReceiveBuffer {
 
     /// See [`FrameReader::next_frame`].
     pub(crate) fn next_frame(&mut self, max_frame: usize) -> Result<Option<Bytes>, FrameError> {
-        let Some(frame) = FrameReader::new(max_frame).next_frame(&mut self.bytes)? else { return Ok(None) };
+        let Some(frame) = FrameReader::new(max_frame).next_frame(&mut self.bytes)? else {
+            return Ok(None);
+        };
         self.largest_frame = self.largest_frame.max(frame.len());
         // Small frames empty the ring, so that a consumer that has caught up frees the memory.
         if frame.len() <= READ_CHUNK || self.ring.len() == RING_SIZE {
@@ -59,13 +67,15 @@ impl ReceiveBuffer {
         if frame.len() > READ_CHUNK && self.bytes.is_empty() {
             self.ring.push_back(mem::take(&mut self.bytes));
         }
-        // Copy a small frame. A slice would keep the whole chunk, and the next read would need a new one.
+        // Copy a small frame. A slice would keep the whole chunk, and the next read would need a
+        // new one.
         Ok(Some(if frame.len() <= READ_CHUNK { Bytes::copy_from_slice(&frame) } else { frame }))
     }
 
     fn take_buffer(&mut self, capacity: usize) -> BytesMut {
         // A buffer can reclaim more than its unused end only if its frame was dropped.
-        let free = self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
+        let free =
+            self.ring.iter_mut().position(|buffer| buffer.try_reclaim(buffer.capacity() + 1));
         let free = free.and_then(|index| self.ring.remove(index));
         // Allocate a little extra, so that the buffer can be reused for a slightly larger frame.
         free.filter(|buffer| (capacity..=capacity.saturating_mul(2)).contains(&buffer.capacity()))
@@ -96,7 +106,9 @@ mod tests {
         drop(second);
         let fourth = receive(&mut buffer, 4, LARGE + 1_000);
         assert_eq!((fourth.as_ptr(), buffer.ring.len()), (address, 3));
-        assert!(first == vec![1; LARGE] && third == vec![3; LARGE] && fourth == vec![4; LARGE + 1_000]);
+        assert!(
+            first == vec![1; LARGE] && third == vec![3; LARGE] && fourth == vec![4; LARGE + 1_000]
+        );
     }
 
     #[test]
@@ -116,10 +128,13 @@ mod tests {
         assert!(buffer.ring.is_empty());
     }
 
-    /// Returns the capacity for the next read, after a frame of `largest` bytes and the length field of the next frame.
+    /// Returns the capacity for the next read, after a frame of `largest` bytes and the length
+    /// field of the next frame.
     fn room_for(length: usize, largest: usize) -> usize {
         let bytes = BytesMut::from(&(length as u32).to_be_bytes()[..]);
-        ReceiveBuffer { bytes, ring: VecDeque::new(), largest_frame: largest }.make_room().capacity()
+        ReceiveBuffer { bytes, ring: VecDeque::new(), largest_frame: largest }
+            .make_room()
+            .capacity()
     }
 
     #[test]
@@ -142,7 +157,8 @@ mod tests {
             assert!(!buffer.is_empty() && buffer.make_room().as_ptr() == address);
             buffer.make_room().extend_from_slice(&[0; 1_024]);
         }
-        let frame = buffer.next_frame(usize::MAX).expect("a valid length").expect("a complete frame");
+        let frame =
+            buffer.next_frame(usize::MAX).expect("a valid length").expect("a complete frame");
         assert_eq!(frame.as_ptr(), address.wrapping_add(4));
     }
 

@@ -1,7 +1,8 @@
 //! [`World`]: replaces the machine of clients in a simulation. It is not part of the API, and may change in any release.
 //!
-//! A simulation runs on one thread, with tokio's paused clock. A client that is created in a [`Task`] runs its driver as another such task,
-//! and gets sockets, names, the wall clock and random numbers from the world. Everything else is the production code.
+//! A simulation runs on one thread, with tokio's paused clock. A client that is created in a
+//! [`Task`] runs its driver as another such task, and gets sockets, names, the wall clock and
+//! random numbers from the world. Everything else is the production code.
 
 use std::cell::RefCell;
 use std::fmt::Debug;
@@ -34,7 +35,8 @@ pub trait World: Debug + Send + Sync {
     /// A random number.
     fn random(&self) -> u64;
 
-    /// Gives a task of the process its turn by calling `poll`, or keeps the waker while the process is frozen.
+    /// Gives a task of the process its turn by calling `poll`, or keeps the waker while the process
+    /// is frozen.
     fn run_turn(&self, context: &Context<'_>, poll: &mut dyn FnMut());
 }
 

@@ -1,4 +1,5 @@
-//! Writes OpenTelemetry's context into the headers of a record, and reads it from them. The global propagator chooses the format.
+//! Writes OpenTelemetry's context into the headers of a record, and reads it from them. The global
+//! propagator chooses the format.
 
 use milena_core::record::Record;
 use milena_protocol::records::{Header, Headers, RecordHeader};
@@ -28,21 +29,28 @@ pub(crate) fn inject(record: &Record<'_>) -> Option<Headers> {
         }
         let own = record.forwarded_headers.cloned().unwrap_or_default().with(record.headers);
         let all: Vec<RecordHeader> = own.iter().collect();
-        // Remove the old trace headers. A forwarded record has the context of its sender, and some readers take the first header with a
-        // key.
-        let kept = all.iter().filter(|header| !propagator.fields().any(|field| header.key == field));
+        // Remove the old trace headers. A forwarded record has the context of its sender, and some
+        // readers take the first header with a key.
+        let kept =
+            all.iter().filter(|header| !propagator.fields().any(|field| header.key == field));
         let kept: Option<Vec<_>> = kept
-            .map(|header| Some(Header { key: header.key.as_str().ok()?, value: header.value.as_deref() }))
+            .map(|header| {
+                Some(Header { key: header.key.as_str().ok()?, value: header.value.as_deref() })
+            })
             .collect();
         // A key that is not UTF-8 cannot be written again. Then all headers stay.
         let kept = kept.map_or_else(|| own.clone(), |kept| Headers::default().with(&kept));
-        Some(kept.with(&Vec::from_iter(fields.0.iter().map(|(key, value)| Header::new(key, value)))))
+        Some(
+            kept.with(&Vec::from_iter(fields.0.iter().map(|(key, value)| Header::new(key, value)))),
+        )
     })
 }
 
 pub(crate) fn extract(headers: &Headers) -> Context {
     let fields = ReceivedFields(headers.iter().collect());
-    global::get_text_map_propagator(|propagator| propagator.extract_with_context(&Context::new(), &fields))
+    global::get_text_map_propagator(|propagator| {
+        propagator.extract_with_context(&Context::new(), &fields)
+    })
 }
 
 struct InjectedFields(Vec<(String, String)>);

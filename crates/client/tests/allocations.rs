@@ -2,7 +2,10 @@
 //!
 //! The counter is for the whole process, so this file has only one test.
 
-#![allow(unsafe_code, reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait")]
+#![allow(
+    unsafe_code,
+    reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait"
+)]
 #![allow(clippy::print_stdout, reason = "the counts show the distance to the limit")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -18,7 +21,8 @@ use milena_broker::EmbeddedCluster;
 type TestResult = Result<(), Box<dyn std::error::Error>>;
 
 const RECORDS: usize = 100_000;
-/// Batches, requests and polls allocate, and their number depends on timing. One allocation for each record is far above this.
+/// Batches, requests and polls allocate, and their number depends on timing. One allocation for
+/// each record is far above this.
 const ALLOWED: usize = RECORDS / 5;
 
 static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
@@ -61,8 +65,9 @@ fn clients_do_not_allocate_for_each_record() -> TestResult {
         .enable_all()
         .on_thread_start(|| IS_BROKER.set(true))
         .build()?;
-    let cluster =
-        runtime.block_on(EmbeddedCluster::builder().runtime(runtime.handle().clone()).brokers(1).start())?;
+    let cluster = runtime.block_on(
+        EmbeddedCluster::builder().runtime(runtime.handle().clone()).brokers(1).start(),
+    )?;
     runtime.block_on(cluster.create_topic("t", 1, 1))?;
 
     check("produce", async {

@@ -1,4 +1,5 @@
-//! Clients in the child of a `fork`. The only test in this process, because the child has copies of all locks and sockets.
+//! Clients in the child of a `fork`. The only test in this process, because the child has copies of
+//! all locks and sockets.
 
 #![cfg(unix)]
 #![allow(unsafe_code, reason = "the standard library cannot fork")]
@@ -22,9 +23,11 @@ unsafe extern "C" {
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs `test` in a child process, which is killed if it hangs. The parent then drops `test` with its clients.
+/// Runs `test` in a child process, which is killed if it hangs. The parent then drops `test` with
+/// its clients.
 fn in_child(test: impl FnOnce()) {
-    // SAFETY: the child runs only `test`, and ends without the destructors of the parent's other objects.
+    // SAFETY: the child runs only `test`, and ends without the destructors of the parent's other
+    // objects.
     let child = unsafe { fork() };
     if child == 0 {
         alarm(20);
@@ -44,7 +47,8 @@ fn assert_forked<T>(result: Result<T, Error>) {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: parking a thread after a fork")]
-fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dyn std::error::Error>> {
+fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dyn std::error::Error>>
+{
     let dir = tempfile::tempdir()?;
     let runtime = tokio::runtime::Runtime::new()?;
     let broker = runtime.block_on(Broker::start(BrokerConfig::new(dir.path())))?;
@@ -60,13 +64,16 @@ fn connections_61_clients_of_the_parent_fail_after_a_fork() -> Result<(), Box<dy
     let mut member = Consumer::builder(&address).group("g").build()?;
     member.subscribe(["t"])?;
     let mut worker =
-        ShareConsumer::from_properties([("bootstrap.servers", &*address), ("group.id", "s")]).build()?;
+        ShareConsumer::from_properties([("bootstrap.servers", &*address), ("group.id", "s")])
+            .build()?;
     let (inherited, pending) = (producer.clone(), &mut delivery);
 
     in_child(move || {
         assert_forked(wait(inherited.send(record)));
         assert_forked(inherited.try_send(record));
-        assert!(pending.result().is_some_and(|result| result.is_err_and(|error| error.maybe_written())));
+        assert!(
+            pending.result().is_some_and(|result| result.is_err_and(|error| error.maybe_written()))
+        );
         assert_forked(wait(pending));
         assert_forked(wait(inherited.partitions_for("t")));
         assert_forked(wait(inherited.flush()));

@@ -24,15 +24,17 @@ impl ControlClient {
     /// # Errors
     /// The cluster has ended, or [`io::ErrorKind::Unsupported`] if it speaks another version.
     pub async fn connect(port: &ControlPort) -> io::Result<Self> {
-        let mut client =
-            Self { lines: BufReader::new(port.connect().await?).lines(), schema_registry_url: None };
+        let mut client = Self {
+            lines: BufReader::new(port.connect().await?).lines(),
+            schema_registry_url: None,
+        };
         let hello = Value::from(client.read_line().await?);
         client.schema_registry_url = hello["schema_registry_url"].as_str().map(str::to_owned);
         let version = &hello["protocol"];
         if *version != PROTOCOL_VERSION {
             let reason = format!(
-                "the cluster speaks version {version} of the control protocol, not {PROTOCOL_VERSION}: use \
-                 the `milena` that started it"
+                "the cluster speaks version {version} of the control protocol, not \
+                 {PROTOCOL_VERSION}: use the `milena` that started it"
             );
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
@@ -56,7 +58,8 @@ impl ControlClient {
     /// Waits for the next response. Cancel-safe.
     ///
     /// # Errors
-    /// The connection has failed, or the result is not a `T`. The inner error means that the request itself has failed.
+    /// The connection has failed, or the result is not a `T`. The inner error means that the
+    /// request itself has failed.
     pub async fn receive<T: DeserializeOwned>(&mut self) -> io::Result<Result<T, ControlError>> {
         let mut fields = self.read_line().await?;
         fields.remove("id");

@@ -11,14 +11,18 @@ use crate::values::{NamedAction, parse_api, parse_millis};
 
 /// A command for a cluster. In JSON, its name is the field `command`, beside its own fields.
 ///
-/// Commands with `#[command(skip)]` are for programs: in a shell, other subcommands of `milena` do their work.
+/// Commands with `#[command(skip)]` are for programs: in a shell, other subcommands of `milena` do
+/// their work.
 #[derive(Debug, Clone, PartialEq, Subcommand, Serialize, Deserialize)]
-// With `tag = "command"`, errors could not name their field. So the derived code is for `{"kill":{"broker":2}}`, and the traits convert.
+// With `tag = "command"`, errors could not name their field. So the derived code is for
+// `{"kill":{"broker":2}}`, and the traits convert.
 #[serde(remote = "Self", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Command {
-    /// Show the brokers: their state, the controller, the number of partitions that each leads, and active faults
+    /// Show the brokers: their state, the controller, the number of partitions that each leads, and
+    /// active faults
     Status {},
-    /// Wait until a client is active, play a scenario against it, and heal the cluster. `scenarios` lists the scenarios
+    /// Wait until a client is active, play a scenario against it, and heal the cluster. `scenarios`
+    /// lists the scenarios
     Play {
         /// The name of the scenario, such as dead-host
         scenario: String,
@@ -37,7 +41,8 @@ pub enum Command {
     },
     /// List the scenarios
     Scenarios {},
-    /// Show each client's lost records, duplicates and stalls since the first `play` or `start-journal`
+    /// Show each client's lost records, duplicates and stalls since the first `play` or
+    /// `start-journal`
     Report {
         /// Each key of the first topic must reach the second one. May be repeated
         #[arg(long, value_name = "IN:OUT")]
@@ -78,7 +83,8 @@ pub enum Command {
         /// The id of the broker
         broker: i32,
     },
-    /// Simulate a dead host: all packets to and from the broker are lost, and connection attempts hang
+    /// Simulate a dead host: all packets to and from the broker are lost, and connection attempts
+    /// hang
     BlackHole {
         /// The id of the broker
         broker: i32,
@@ -126,13 +132,14 @@ pub enum Command {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         bytes_per_second: u64,
     },
-    /// Simulate a full disk: from its next write on, the broker serves no partition until you heal it, and other brokers become leaders
+    /// Simulate a full disk: from its next write on, the broker serves no partition until you heal
+    /// it, and other brokers become leaders
     DiskFull {
         /// The id of the broker
         broker: i32,
     },
-    /// Simulate a disk whose fsync fails: from the next fsync on, the broker serves no partition until you heal it. Only visible if the
-    /// brokers run with --fsync every-batch or interval=MS
+    /// Simulate a disk whose fsync fails: from the next fsync on, the broker serves no partition
+    /// until you heal it. Only visible if the brokers run with --fsync every-batch or interval=MS
     FsyncFails {
         /// The id of the broker
         broker: i32,
@@ -158,7 +165,8 @@ pub enum Command {
         /// Kafka's name of the API, such as Produce
         #[arg(value_parser = api_name)]
         api: String,
-        /// error=NAME, delay=MS, lose-request, lose-response, disconnect or disconnect-after-handling
+        /// error=NAME, delay=MS, lose-request, lose-response, disconnect or
+        /// disconnect-after-handling
         #[arg(value_parser = action)]
         action: String,
         /// Only requests of the client with this client.id
@@ -209,10 +217,12 @@ pub enum Command {
         /// The id of the broker [default: all brokers]
         broker: Option<i32>,
     },
-    /// Marks the start of a test on a shared cluster. The faults that are active now outlast the test.
+    /// Marks the start of a test on a shared cluster. The faults that are active now outlast the
+    /// test.
     #[command(skip)]
     BeginTest {},
-    /// Ends the faults and scenarios that the test has started, and waits until the cluster has recovered.
+    /// Ends the faults and scenarios that the test has started, and waits until the cluster has
+    /// recovered.
     #[command(skip)]
     EndTest {},
     /// Creates a topic, and waits until its partitions have leaders.
@@ -309,7 +319,8 @@ pub enum Command {
         /// The longest wait.
         timeout_ms: Option<u64>,
     },
-    /// Sends a [`WatchedCluster`](crate::WatchedCluster) after each change, and four times a second, until it is cancelled.
+    /// Sends a [`WatchedCluster`](crate::WatchedCluster) after each change, and four times a
+    /// second, until it is cancelled.
     #[command(skip)]
     Watch {
         /// The topic whose leaders the snapshots have.
@@ -328,18 +339,22 @@ impl Command {
     /// Reads a command from the fields of a JSON object.
     pub(crate) fn from_fields(mut fields: Map<String, Value>) -> Result<Self, String> {
         let Some(Value::String(name)) = fields.remove("command") else {
-            return Err(r#"the field `command` must have the name of a command, such as "status""#.to_owned());
+            return Err(r#"the field `command` must have the name of a command, such as "status""#
+                .to_owned());
         };
         let nested = Value::Object(Map::from_iter([(name, fields.into())]));
         let mut track = serde_path_to_error::Track::new();
-        Self::deserialize(serde_path_to_error::Deserializer::new(nested, &mut track)).map_err(|error| {
-            let (path, text) = (track.path(), error.to_string());
-            if path.iter().next().is_some() {
-                return format!("{path}: {text}");
-            }
-            // Without a path, the name of the command is wrong. Only serde's text lists the valid names, and it calls them variants.
-            text.replacen("variant", "command", 1)
-        })
+        Self::deserialize(serde_path_to_error::Deserializer::new(nested, &mut track)).map_err(
+            |error| {
+                let (path, text) = (track.path(), error.to_string());
+                if path.iter().next().is_some() {
+                    return format!("{path}: {text}");
+                }
+                // Without a path, the name of the command is wrong. Only serde's text lists the
+                // valid names, and it calls them variants.
+                text.replacen("variant", "command", 1)
+            },
+        )
     }
 
     /// Whether the command starts a fault, which gets a handle.
@@ -409,10 +424,14 @@ impl Command {
 
 impl Serialize for Command {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let nested =
-            Self::serialize(self, serde_json::value::Serializer).map_err(serde::ser::Error::custom)?;
+        let nested = Self::serialize(self, serde_json::value::Serializer)
+            .map_err(serde::ser::Error::custom)?;
         let flat = nested.as_object().into_iter().flatten().flat_map(|(name, fields)| {
-            let own = fields.as_object().into_iter().flatten().map(|(key, value)| (&**key, value.clone()));
+            let own = fields
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(key, value)| (&**key, value.clone()));
             [("command", name.as_str().into())].into_iter().chain(own)
         });
         serializer.collect_map(flat)

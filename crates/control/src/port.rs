@@ -1,7 +1,8 @@
 //! [`ControlPort`]: how other processes of the same user reach a cluster.
 //!
-//! The port is on the loopback address, because all systems have that. Each user of the machine can connect to it, so both sides begin with
-//! a secret line from a file that only the owner can read. The cluster has a secret too: after a kill, another user can take its port.
+//! The port is on the loopback address, because all systems have that. Each user of the machine can
+//! connect to it, so both sides begin with a secret line from a file that only the owner can read.
+//! The cluster has a secret too: after a kill, another user can take its port.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::{self, Write as _};
@@ -50,7 +51,8 @@ impl ControlPort {
         Ok(serde_json::from_slice(&fs::read(file_of(dir)?)?)?)
     }
 
-    /// Writes the file of the cluster on `dir`. The caller must hold the directory's lock, so that an existing file can only be an old one.
+    /// Writes the file of the cluster on `dir`. The caller must hold the directory's lock, so that
+    /// an existing file can only be an old one.
     ///
     /// # Errors
     /// An I/O error.
@@ -86,7 +88,8 @@ impl ControlPort {
     }
 }
 
-/// On Windows a file inherits its permissions, and a data directory may be open to other users. The temporary directory belongs to one user.
+/// On Windows a file inherits its permissions, and a data directory may be open to other users. The
+/// temporary directory belongs to one user.
 fn file_of(dir: &Path) -> io::Result<PathBuf> {
     if cfg!(unix) {
         return Ok(dir.join(FILE_NAME));

@@ -18,7 +18,9 @@ impl Serialize for Base64 {
 impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let decoded = STANDARD.decode(String::deserialize(deserializer)?);
-        decoded.map(Self).map_err(|error| D::Error::custom(format!("expected base64 with padding: {error}")))
+        decoded
+            .map(Self)
+            .map_err(|error| D::Error::custom(format!("expected base64 with padding: {error}")))
     }
 }
 

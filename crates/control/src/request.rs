@@ -37,7 +37,9 @@ impl ControlRequest {
         let mut fields = match serde_json::from_slice(line) {
             Ok(Value::Object(fields)) => fields,
             Ok(_) => {
-                return Err(no_id(r#"a request is an object, such as {"id":1,"command":"status"}"#.into()));
+                return Err(no_id(
+                    r#"a request is an object, such as {"id":1,"command":"status"}"#.into(),
+                ));
             }
             Err(error) => return Err(no_id(format!("the line is not JSON: {error}"))),
         };
@@ -51,18 +53,25 @@ impl ControlRequest {
         }
     }
 
-    /// Returns the error for a line above [`MAX_LINE_BYTES`]. It comes with the id if that is the first field of the line.
+    /// Returns the error for a line above [`MAX_LINE_BYTES`]. It comes with the id if that is the
+    /// first field of the line.
     #[must_use]
     pub fn too_long(start: &[u8]) -> (Value, ControlError) {
         let mut rest = Some(start);
         for token in ["{", "\"id\"", ":"] {
             rest = rest.and_then(|rest| rest.trim_ascii_start().strip_prefix(token.as_bytes()));
         }
-        let id = rest
-            .and_then(|rest| serde_json::Deserializer::from_slice(rest).into_iter::<Value>().next()?.ok());
-        let reason =
-            format!("the line is longer than {} MiB: send fewer records at a time", MAX_LINE_BYTES >> 20);
-        (id.filter(|id| id.is_number() || id.is_string()).unwrap_or_default(), ControlError::invalid(reason))
+        let id = rest.and_then(|rest| {
+            serde_json::Deserializer::from_slice(rest).into_iter::<Value>().next()?.ok()
+        });
+        let reason = format!(
+            "the line is longer than {} MiB: send fewer records at a time",
+            MAX_LINE_BYTES >> 20
+        );
+        (
+            id.filter(|id| id.is_number() || id.is_string()).unwrap_or_default(),
+            ControlError::invalid(reason),
+        )
     }
 }
 
@@ -81,8 +90,7 @@ mod tests {
     fn request_is_read_as_it_is_written() {
         let command = Command::Partition { a: 1, b: 2, one_way: false };
         let request = ControlRequest { id: 7.into(), command, for_ms: Some(50) };
-        let expected =
-            json!({ "id": 7, "command": "partition", "a": 1, "b": 2, "one_way": false, "for_ms": 50 });
+        let expected = json!({ "id": 7, "command": "partition", "a": 1, "b": 2, "one_way": false, "for_ms": 50 });
         assert_eq!(json!(request), expected);
         assert_eq!(ControlRequest::parse(expected.to_string().as_bytes()), Ok(request));
     }
@@ -94,11 +102,19 @@ mod tests {
             ("[1]", json!(null), "a request is an object"),
             (r#"{"id":[],"command":"status"}"#, json!(null), "`id` must be"),
             (r#"{"id":"a"}"#, json!("a"), "the field `command`"),
-            (r#"{"id":1,"command":"kil"}"#, json!(1), "unknown command `kil`, expected one of `status`"),
+            (
+                r#"{"id":1,"command":"kil"}"#,
+                json!(1),
+                "unknown command `kil`, expected one of `status`",
+            ),
             (r#"{"id":1,"command":"kill"}"#, json!(1), "kill: missing field `broker`"),
             (r#"{"id":1,"command":"kill","broker":"2"}"#, json!(1), "kill.broker: invalid type"),
             (r#"{"id":1,"command":"status","now":1}"#, json!(1), "unknown field `now`"),
-            (r#"{"id":1,"command":"kill","broker":2,"for_ms":-1}"#, json!(1), "for_ms: invalid value"),
+            (
+                r#"{"id":1,"command":"kill","broker":2,"for_ms":-1}"#,
+                json!(1),
+                "for_ms: invalid value",
+            ),
             (
                 r#"{"id":1,"command":"produce","topic":"t","records":[{},{"value":"a b"}]}"#,
                 json!(1),

@@ -1,6 +1,7 @@
 //! The lines from the cluster. Times are milliseconds since 1970.
 //!
-//! The results that only a program in another language reads have no type here. The report and the groups are those of `milena-broker`.
+//! The results that only a program in another language reads have no type here. The report and the
+//! groups are those of `milena-broker`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,11 +11,12 @@ use serde_json::{Map, Value, json};
 
 use crate::command::Command;
 
-/// The version of the protocol. It is raised if a program for an earlier version could stop working. New commands and fields do not change
-/// it.
+/// The version of the protocol. It is raised if a program for an earlier version could stop
+/// working. New commands and fields do not change it.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// Longer error messages are shortened in the middle. They can quote a part of the request, which can have megabytes.
+/// Longer error messages are shortened in the middle. They can quote a part of the request, which
+/// can have megabytes.
 const MAX_ERROR_CHARS: usize = 2000;
 
 /// The fields of a successful response, without `id` and `ok`.

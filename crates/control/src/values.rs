@@ -1,4 +1,5 @@
-//! The values that the command line and the messages write as text: times, APIs and the actions of intercepts.
+//! The values that the command line and the messages write as text: times, APIs and the actions of
+//! intercepts.
 
 use milena_protocol::{ApiKey, ErrorCode};
 
@@ -12,7 +13,9 @@ pub fn parse_millis(text: &str) -> Result<u64, String> {
         None => text.strip_suffix('s').map_or((text, 1), |number| (number, 1000)),
     };
     let millis = number.parse().ok().and_then(|number: u64| number.checked_mul(factor));
-    millis.ok_or_else(|| "expected milliseconds, or a number with a unit, such as 200ms or 2s".to_owned())
+    millis.ok_or_else(|| {
+        "expected milliseconds, or a number with a unit, such as 200ms or 2s".to_owned()
+    })
 }
 
 /// Finds an API by Kafka's name.
@@ -21,7 +24,9 @@ pub fn parse_millis(text: &str) -> Result<u64, String> {
 /// Kafka has no API with this name.
 pub fn parse_api(name: &str) -> Result<ApiKey, String> {
     let found = ApiKey::ALL.iter().find(|api| api.name().eq_ignore_ascii_case(name));
-    found.copied().ok_or_else(|| format!("Kafka has no API {name}; its APIs have names such as Produce"))
+    found
+        .copied()
+        .ok_or_else(|| format!("Kafka has no API {name}; its APIs have names such as Produce"))
 }
 
 /// What to do with intercepted requests.
@@ -49,9 +54,13 @@ impl NamedAction {
     pub fn parse(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             Some(("error", name)) => {
-                let found = ErrorCode::ALL.iter().find(|code| code.name().eq_ignore_ascii_case(name));
+                let found =
+                    ErrorCode::ALL.iter().find(|code| code.name().eq_ignore_ascii_case(name));
                 found.map(|code| Self::Error(*code)).ok_or_else(|| {
-                    format!("Kafka has no error {name}; its errors have names such as NOT_ENOUGH_REPLICAS")
+                    format!(
+                        "Kafka has no error {name}; its errors have names such as \
+                        NOT_ENOUGH_REPLICAS"
+                    )
                 })
             }
             Some(("delay", by)) => parse_millis(by).map(Self::Delay),
@@ -75,7 +84,9 @@ mod tests {
         assert_eq!(parse_millis("200"), Ok(200));
         assert_eq!(parse_millis("200ms"), Ok(200));
         assert_eq!(parse_millis("2s"), Ok(2000));
-        assert!(parse_millis("2h").is_err() && parse_millis("").is_err() && parse_millis("-1").is_err());
+        assert!(
+            parse_millis("2h").is_err() && parse_millis("").is_err() && parse_millis("-1").is_err()
+        );
         assert_eq!(
             NamedAction::parse("error=not_enough_replicas"),
             Ok(NamedAction::Error(ErrorCode::NOT_ENOUGH_REPLICAS))

@@ -1,9 +1,10 @@
 //! Measures the cost of a record, on the caller's thread (`append`) and on the driver's thread.
 //!
-//! `cargo bench -p milena-core --bench append [-- --records N --size BYTES --partitions N --keys --codec NAME --threads 1,2]`.
-//! Caller threads append records to a topic; a driver thread runs the whole engine against a broker that acknowledges at once.
-//! Record i goes to partition i modulo their number, or where its key's hash says with `--keys`; without `--partitions` the
-//! sticky partitioner chooses among six. CPU times are the threads' own, from /proc; nothing is asserted.
+//! `cargo bench -p milena-core --bench append [-- --records N --size BYTES --partitions N --keys
+//! --codec NAME --threads 1,2]`. Caller threads append records to a topic; a driver thread runs the
+//! whole engine against a broker that acknowledges at once. Record i goes to partition i modulo
+//! their number, or where its key's hash says with `--keys`; without `--partitions` the sticky
+//! partitioner chooses among six. CPU times are the threads' own, from /proc; nothing is asserted.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 #![allow(clippy::disallowed_methods, reason = "a benchmark uses clocks and threads")]
@@ -29,7 +30,8 @@ use milena_core::producer::{Append, Delivery, ProducerEngine, ProducerShared, Re
 use milena_core::record::Record;
 use milena_core::time::Instant;
 use milena_protocol::messages::{
-    MetadataRequest, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    MetadataRequest, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceResponse,
 };
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, Decoder, Message, decode_request_head, encode_response};
@@ -81,7 +83,8 @@ impl Args {
                 "--keys" => args.placement = Placement::Keys,
                 "--codec" => args.codec = value().parse().expect("a codec"),
                 "--threads" => {
-                    args.threads = value().split(',').map(|n| n.parse().expect("a number")).collect();
+                    args.threads =
+                        value().split(',').map(|n| n.parse().expect("a number")).collect();
                 }
                 // `cargo bench` adds this argument.
                 "--bench" => {}
@@ -151,8 +154,10 @@ fn connected(args: &Args) -> (Harness<ProducerEngine>, Arc<ProducerShared>, Arc<
     let mut peer = Peer::new(1);
     peer.cluster.create("t", &vec![1; args.partitions]);
     peer.script(ApiKey::InitProducerId, |request, _| {
-        let response =
-            milena_protocol::messages::InitProducerIdResponse { producer_id: 1, ..Default::default() };
+        let response = milena_protocol::messages::InitProducerIdResponse {
+            producer_id: 1,
+            ..Default::default()
+        };
         request.respond(&response)
     });
     peer.script(ApiKey::Produce, |request, _| request.respond(&respond(&request.decode()).0));
@@ -179,8 +184,15 @@ fn now(start: Clock) -> Instant {
 
 const TIMESTAMP: i64 = 1_700_000_000_000;
 
-/// Runs a caller, which appends records and reads every result. Returns its CPU time in nanoseconds.
-fn call(shared: &ProducerShared, topic: &TopicInfo, records: u64, args: &Args, start: Clock) -> u64 {
+/// Runs a caller, which appends records and reads every result. Returns its CPU time in
+/// nanoseconds.
+fn call(
+    shared: &ProducerShared,
+    topic: &TopicInfo,
+    records: u64,
+    args: &Args,
+    start: Clock,
+) -> u64 {
     let value = vec![b'x'; args.size];
     let mut deliveries: VecDeque<Delivery> = VecDeque::with_capacity(WINDOW);
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
@@ -198,7 +210,9 @@ fn call(shared: &ProducerShared, topic: &TopicInfo, records: u64, args: &Args, s
         while appended.is_none() {
             match shared.append(topic, &record, TIMESTAMP, now(start), memory.take()) {
                 Ok(Append::Appended(delivery)) => appended = Some(delivery),
-                Ok(Append::NeedsMemory(wait)) => memory = Some(block_on(wait, &waker).expect("open")),
+                Ok(Append::NeedsMemory(wait)) => {
+                    memory = Some(block_on(wait, &waker).expect("open"))
+                }
                 Err(error) => panic!("{error}"),
             }
         }
@@ -232,8 +246,8 @@ fn block_on<F: Future>(future: F, waker: &Waker) -> F::Output {
     }
 }
 
-/// Runs the driver with the engine and a broker that acknowledges at once. Returns its CPU time, and the
-/// number of batches and requests.
+/// Runs the driver with the engine and a broker that acknowledges at once. Returns its CPU time,
+/// and the number of batches and requests.
 fn drive(
     mut engine: ProducerEngine,
     cluster: &FakeCluster,
@@ -279,7 +293,11 @@ fn drive(
 }
 
 /// A thread that runs compression jobs. Each finished job wakes the driver.
-fn compress(waiting: Receiver<Box<dyn Job>>, done: Sender<Box<dyn Job>>, shared: Arc<ProducerShared>) {
+fn compress(
+    waiting: Receiver<Box<dyn Job>>,
+    done: Sender<Box<dyn Job>>,
+    shared: Arc<ProducerShared>,
+) {
     thread::spawn(move || {
         for mut job in waiting {
             job.run();
@@ -302,14 +320,15 @@ fn acknowledge(
     if head.api() == Some(ApiKey::Metadata) {
         let request = MetadataRequest::decode(&mut decoder, head.api_version).expect("a request");
         let response = cluster.metadata(&request);
-        let frame = encode_response(ApiKey::Metadata, head.api_version, head.correlation_id, &response)
-            .expect("fits");
+        let frame =
+            encode_response(ApiKey::Metadata, head.api_version, head.correlation_id, &response)
+                .expect("fits");
         return (Event::Received { connection, frame: frame.to_bytes().slice(4..) }, 0);
     }
     let request = ProduceRequest::decode(&mut decoder, head.api_version).expect("a request");
     let (response, batches) = respond(&request);
-    let frame =
-        encode_response(ApiKey::Produce, head.api_version, head.correlation_id, &response).expect("fits");
+    let frame = encode_response(ApiKey::Produce, head.api_version, head.correlation_id, &response)
+        .expect("fits");
     (Event::Received { connection, frame: frame.to_bytes().slice(4..) }, batches)
 }
 

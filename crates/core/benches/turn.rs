@@ -1,8 +1,8 @@
-//! Measures a turn of the driver in which nothing is due, while many partitions have records that wait for
-//! linger.ms.
+//! Measures a turn of the driver in which nothing is due, while many partitions have records that
+//! wait for linger.ms.
 //!
-//! `cargo bench -p milena-core --bench turn`. The fastest round counts, because other processes may slow down the
-//! others.
+//! `cargo bench -p milena-core --bench turn`. The fastest round counts, because other processes may
+//! slow down the others.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]

@@ -1,7 +1,9 @@
-//! The messages between an engine and the SASL mechanism in its driver, and the error of a failed authentication.
+//! The messages between an engine and the SASL mechanism in its driver, and the error of a failed
+//! authentication.
 //!
-//! The engine decides when to log in and how a token is framed. The driver computes the tokens, because that needs random numbers,
-//! blocking threads or an identity provider. So the engine never has a password.
+//! The engine decides when to log in and how a token is framed. The driver computes the tokens,
+//! because that needs random numbers, blocking threads or an identity provider. So the engine never
+//! has a password.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +18,8 @@ pub enum SaslCommand {
     Start,
     /// Pass the broker's reply to the mechanism and report its next step.
     Reply(SaslBytes),
-    /// Write a frame: the bytes before a token, the token, and the bytes after it. The token is not copied, so its owner can zero it.
+    /// Write a frame: the bytes before a token, the token, and the bytes after it. The token is not
+    /// copied, so its owner can zero it.
     Transmit([SaslBytes; 3]),
 }
 

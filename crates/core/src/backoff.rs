@@ -1,4 +1,5 @@
-//! Exponential backoff with jitter (KIP-580) for retries, reconnects, connects and metadata requests.
+//! Exponential backoff with jitter (KIP-580) for retries, reconnects, connects and metadata
+//! requests.
 
 use std::time::Duration;
 
@@ -8,10 +9,12 @@ use rand::{Rng, RngExt, SeedableRng};
 use crate::time::Instant;
 use crate::warnings::FailureStreak;
 
-/// The minimum pause after an error. Otherwise the driver would retry without a pause if retry.backoff.ms is 0.
+/// The minimum pause after an error. Otherwise the driver would retry without a pause if
+/// retry.backoff.ms is 0.
 pub(crate) const RETRY_MIN: Duration = Duration::from_millis(1);
 
-/// `initial × 2^attempts`, at most `max`, with a random difference of ± `jitter` (Kafka: `ExponentialBackoff`).
+/// `initial × 2^attempts`, at most `max`, with a random difference of ± `jitter` (Kafka:
+/// `ExponentialBackoff`).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ExponentialBackoff {
     initial: Duration,
@@ -61,7 +64,8 @@ impl RetryBackoff {
         self.backoff.after(failures, &mut self.rng)
     }
 
-    /// Changes the jitter of the next pause. Clones that were made at the same moment would otherwise have the same jitter.
+    /// Changes the jitter of the next pause. Clones that were made at the same moment would
+    /// otherwise have the same jitter.
     pub(crate) fn change_jitter(&mut self) {
         self.rng.next_u64();
     }

@@ -1,7 +1,8 @@
 //! The interface between a client's state machine and its driver: events in, commands out.
 //!
-//! A driver owns an engine (producer, consumer or admin) and the sockets. It passes all events to [`Engine::handle_event`], calls
-//! [`Engine::poll`], and runs all commands from [`Engine::poll_command`]. Then it sleeps until there is an event, a
+//! A driver owns an engine (producer, consumer or admin) and the sockets. It passes all events to
+//! [`Engine::handle_event`], calls [`Engine::poll`], and runs all commands from
+//! [`Engine::poll_command`]. Then it sleeps until there is an event, a
 //! [`Signal`](crate::signal::Signal) of a caller, or [`Engine::next_timeout`].
 
 use std::any::Any;
@@ -19,10 +20,11 @@ use crate::metrics::ClientMetrics;
 use crate::time::Instant;
 
 /// The error if an engine is dropped without `close`.
-pub(crate) const DRIVER_LOST: &str = "the client's driver stopped unexpectedly, which is a bug in the client: see its panic message for \
-     details";
+pub(crate) const DRIVER_LOST: &str = "the client's driver stopped unexpectedly, which is a bug in the client: see its panic \
+    message for details";
 
-/// The id of a connection. It is never reused, so late events of a closed connection can be recognized and ignored.
+/// The id of a connection. It is never reused, so late events of a closed connection can be
+/// recognized and ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub struct ConnectionId(pub u64);
 
@@ -44,7 +46,8 @@ pub enum Command {
         connection: ConnectionId,
         /// The node, for log messages.
         node: NodeId,
-        /// The broker's advertised host name. TLS sends it to the broker and checks the certificate with it.
+        /// The broker's advertised host name. TLS sends it to the broker and checks the certificate
+        /// with it.
         host: Arc<str>,
         /// The broker's advertised port.
         port: u16,
@@ -57,10 +60,11 @@ pub enum Command {
         connection: ConnectionId,
         /// The request with its length field.
         frame: Frame,
-        /// Report [`Event::Transmitted`] when the frame is written. This is for requests without a response (acks=0).
+        /// Report [`Event::Transmitted`] when the frame is written. This is for requests without a
+        /// response (acks=0).
         notify: bool,
-        /// Whether the request is a part of the handshake. Until the first request after the handshake is sent, the driver accepts only
-        /// small responses.
+        /// Whether the request is a part of the handshake. Until the first request after the
+        /// handshake is sent, the driver accepts only small responses.
         is_handshake: bool,
     },
     /// Continue the login of a connection. Only for clients with SASL.
@@ -70,12 +74,14 @@ pub enum Command {
         /// What to do.
         command: SaslCommand,
     },
-    /// Close a connection. It causes no further events, and events that were sent before are ignored.
+    /// Close a connection. It causes no further events, and events that were sent before are
+    /// ignored.
     Close {
         /// The connection.
         connection: ConnectionId,
     },
-    /// Run a job outside the driver thread, and report [`Event::JobEnded`], even if the job has panicked.
+    /// Run a job outside the driver thread, and report [`Event::JobEnded`], even if the job has
+    /// panicked.
     Run(Box<dyn Job>),
 }
 
@@ -108,8 +114,8 @@ pub enum Event {
         /// The connection.
         connection: ConnectionId,
     },
-    /// A slow link still moves bytes: a part of a response has arrived, or the peer has received bytes that were queued in the socket's
-    /// send buffer.
+    /// A slow link still moves bytes: a part of a response has arrived, or the peer has received
+    /// bytes that were queued in the socket's send buffer.
     Progressed {
         /// The connection.
         connection: ConnectionId,
@@ -120,11 +126,12 @@ pub enum Event {
         connection: ConnectionId,
         /// The error text. The engine adds the node and the address.
         reason: String,
-        /// Whether the peer or the network closed the connection. If not, the client closed it, for example after receiving bytes that it
-        /// could not decode.
+        /// Whether the peer or the network closed the connection. If not, the client closed it, for
+        /// example after receiving bytes that it could not decode.
         is_hang_up: bool,
     },
-    /// The connection has ended with a certificate error or a TLS alert, or because only one side uses TLS.
+    /// The connection has ended with a certificate error or a TLS alert, or because only one side
+    /// uses TLS.
     TlsFailed {
         /// The connection.
         connection: ConnectionId,
@@ -144,13 +151,15 @@ pub enum Event {
     JobEnded(Box<dyn Job>),
 }
 
-/// Work that may take too long for the driver thread, for example a compression. The engine that has created the job knows its type.
+/// Work that may take too long for the driver thread, for example a compression. The engine that
+/// has created the job knows its type.
 pub trait Job: Any + Debug + Send {
     /// Does the work, on any thread.
     fn run(&mut self);
 
-    /// A rough estimate of the time that `run` takes. The driver runs a very short job itself, because that is cheaper than waking
-    /// another thread and being woken by it. The default is for jobs that may block.
+    /// A rough estimate of the time that `run` takes. The driver runs a very short job itself,
+    /// because that is cheaper than waking another thread and being woken by it. The default is for
+    /// jobs that may block.
     fn expected_time(&self) -> Duration {
         Duration::MAX
     }
@@ -158,7 +167,8 @@ pub trait Job: Any + Debug + Send {
 
 /// The state machine of a client.
 ///
-/// When an engine is dropped, for example because its driver has panicked, all waiting callers get an error.
+/// When an engine is dropped, for example because its driver has panicked, all waiting callers get
+/// an error.
 pub trait Engine: Send {
     /// Stores an event. [`poll`](Self::poll) handles it.
     fn handle_event(&mut self, event: Event, now: Instant);
@@ -172,7 +182,8 @@ pub trait Engine: Send {
     /// When [`poll`](Self::poll) must be called at the latest, if there is no event before.
     fn next_timeout(&self) -> Option<Instant>;
 
-    /// Whether the engine was closed and has no more work. The driver then closes all connections and ends.
+    /// Whether the engine was closed and has no more work. The driver then closes all connections
+    /// and ends.
     fn is_closed(&self) -> bool;
 
     /// The metrics, to which the driver adds its own times.
@@ -180,7 +191,8 @@ pub trait Engine: Send {
         None
     }
 
-    /// Checks that the state is consistent. Tests and the simulation call it after each [`poll`](Self::poll). The driver does not.
+    /// Checks that the state is consistent. Tests and the simulation call it after each
+    /// [`poll`](Self::poll). The driver does not.
     ///
     /// # Panics
     /// If an invariant is broken.

@@ -1,8 +1,9 @@
 //! [`Error`]: the one error type of the client. `milena` re-exports it.
 //!
 //! An error is created where its cause is known, with its text, kind and retry rule:
-//! `Error::from_code(code).at(&partition).context("cannot commit")`. The enums on which the core decides, such as `RequestFailure`
-//! and `ProduceError`, have their conversions beside them.
+//! `Error::from_code(code).at(&partition).context("cannot
+//! commit")`. The enums on which the core decides, such as `RequestFailure` and `ProduceError`,
+//! have their conversions beside them.
 
 mod advice;
 #[cfg(test)]
@@ -26,10 +27,12 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// Any error of the application's code, such as a `Serializer` or a `TokenProvider`.
 pub type BoxError = Box<dyn StdError + Send + Sync>;
 
-/// Why a call, a record or a partition failed. It has the size of one pointer, and is cheap to clone.
+/// Why a call, a record or a partition failed. It has the size of one pointer, and is cheap to
+/// clone.
 ///
-/// The text is meant for people: it says what failed, for which topic or address, why, and what to do. A program uses
-/// [`kind`](Self::kind) to find out what happened, and [`code`](Self::code) if it needs the broker's exact error.
+/// The text is meant for people: it says what failed, for which topic or address, why, and what to
+/// do. A program uses [`kind`](Self::kind) to find out what happened, and [`code`](Self::code) if
+/// it needs the broker's exact error.
 ///
 /// To decide how to continue, take the first row that applies:
 ///
@@ -72,31 +75,34 @@ pub enum ErrorKind {
     UnknownTopic,
     /// The topic has no such partition.
     UnknownPartition,
-    /// TLS or the login has failed: a certificate, the credentials or security.protocol are wrong. The client stays usable, and the
-    /// next call waits for a new attempt.
+    /// TLS or the login has failed: a certificate, the credentials or security.protocol are wrong.
+    /// The client stays usable, and the next call waits for a new attempt.
     NotAuthenticated,
     /// The client has no permission for this operation.
     NotAuthorized,
-    /// The client or a broker has refused the call, and a retry would not help. If it was a broker, [`Error::code`] is the
-    /// reason.
+    /// The client or a broker has refused the call, and a retry would not help. If it was a broker,
+    /// [`Error::code`] is the reason.
     Refused,
     /// Another client with the same identity has replaced this one.
     Fenced,
-    /// The transaction is not committed, and never will be. Abort or drop it, and begin another one.
+    /// The transaction is not committed, and never will be. Abort or drop it, and begin another
+    /// one.
     Aborted,
     /// The position is not in the partition's log, or the group has committed none.
     OffsetOutOfRange,
-    /// The partition's new leader lacks records that were read. [`Error::offset`] is the first offset at which the logs differ.
+    /// The partition's new leader lacks records that were read. [`Error::offset`] is the first
+    /// offset at which the logs differ.
     LogTruncated,
     /// The group is rebalancing. The call may succeed afterwards.
     RebalanceInProgress,
-    /// Offsets were not committed, because the partitions have moved to other members of the group. These members get the
-    /// records again. In a share group: acknowledgements have failed, and their records may be delivered again.
+    /// Offsets were not committed, because the partitions have moved to other members of the group.
+    /// These members get the records again. In a share group: acknowledgements have failed, and
+    /// their records may be delivered again.
     CommitFailed,
     /// Records or a response of a broker cannot be decoded.
     Corrupt,
-    /// The broker and the client have no common version of a request, or the broker does not support a
-    /// feature.
+    /// The broker and the client have no common version of a request, or the broker does not
+    /// support a feature.
     Unsupported,
     /// The client is closed.
     Closed,
@@ -110,7 +116,9 @@ impl ErrorKind {
     /// Returns the kind of a broker's error code.
     pub(crate) fn of(code: ErrorCode) -> Self {
         match code {
-            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => Self::UnknownTopic,
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID => {
+                Self::UnknownTopic
+            }
             ErrorCode::TOPIC_AUTHORIZATION_FAILED
             | ErrorCode::GROUP_AUTHORIZATION_FAILED
             | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
@@ -135,7 +143,8 @@ impl ErrorKind {
         }
     }
 
-    /// Returns the kind of a timeout. If the client knows only bootstrap addresses, no broker has responded yet.
+    /// Returns the kind of a timeout. If the client knows only bootstrap addresses, no broker has
+    /// responded yet.
     pub(crate) fn of_timeout(cluster: &Cluster) -> Self {
         if cluster.is_bootstrap() { Self::Unreachable } else { Self::Timeout }
     }
@@ -195,7 +204,8 @@ impl Error {
         self.0.offset
     }
 
-    /// Whether the same call may succeed later. For a record see [`maybe_written`](Self::maybe_written) first.
+    /// Whether the same call may succeed later. For a record see
+    /// [`maybe_written`](Self::maybe_written) first.
     pub fn is_retriable(&self) -> bool {
         self.0.is_retriable
     }
@@ -205,14 +215,17 @@ impl Error {
         self.0.is_fatal
     }
 
-    /// Whether the record may have been written despite the error. Sending it again may then write it twice.
+    /// Whether the record may have been written despite the error. Sending it again may then write
+    /// it twice.
     ///
-    /// False only if the record was never sent, or brokers have refused every attempt. For `flush` and `close` it covers all their records.
+    /// False only if the record was never sent, or brokers have refused every attempt. For `flush`
+    /// and `close` it covers all their records.
     pub fn maybe_written(&self) -> bool {
         self.0.maybe_written
     }
 
-    /// Whether the transaction cannot be committed, but the producer can begin another one after an abort.
+    /// Whether the transaction cannot be committed, but the producer can begin another one after an
+    /// abort.
     pub fn is_abortable(&self) -> bool {
         self.0.is_abortable
     }
@@ -274,7 +287,8 @@ impl Error {
         Self::new(ErrorKind::Refused, format!("{partition}: {what}")).at(partition)
     }
 
-    /// The error that a broker returned for a topic, if `code` is one; `message` is the broker's text.
+    /// The error that a broker returned for a topic, if `code` is one; `message` is the broker's
+    /// text.
     pub fn check_topic(topic: &str, code: ErrorCode, message: Option<&str>) -> Result<()> {
         if code.is_ok() {
             return Ok(());
@@ -294,7 +308,11 @@ impl Error {
 
     /// The error that a broker returned for a partition, if `code` is one.
     pub fn check_partition(partition: &TopicPartition, code: ErrorCode) -> Result<()> {
-        if code.is_ok() { Ok(()) } else { Err(Self::from_code(code).at(partition).context(partition)) }
+        if code.is_ok() {
+            Ok(())
+        } else {
+            Err(Self::from_code(code).at(partition).context(partition))
+        }
     }
 
     /// Returns the value that was passed as the text, if it has this type.
@@ -367,21 +385,26 @@ impl Error {
         self.retriable(false).edit(|details| details.is_abortable = !details.is_fatal)
     }
 
-    /// Marks an error of a producer as [`Unavailable`] if any other record for that topic would have failed too. A processor then waits for
-    /// the cluster or its operator, instead of turning all of its input into dead letters. If no wait can help, because the producer is
-    /// closed or has had a fatal error, the mark is [`ProducerEnded`].
+    /// Marks an error of a producer as [`Unavailable`] if any other record for that topic would
+    /// have failed too. A processor then waits for the cluster or its operator, instead of turning
+    /// all of its input into dead letters. If no wait can help, because the producer is closed or
+    /// has had a fatal error, the mark is [`ProducerEnded`].
     pub fn of_producer(self) -> Self {
         if self.is_fatal() || self.kind() == ErrorKind::Closed {
             return self.edit(|details| details.mark = Some(&ProducerEnded));
         }
         let is_outage = match self.kind() {
-            ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull | ErrorKind::WouldBlock => {
+            ErrorKind::Timeout
+            | ErrorKind::Unreachable
+            | ErrorKind::BufferFull
+            | ErrorKind::WouldBlock => true,
+            ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => {
                 true
             }
-            ErrorKind::UnknownTopic | ErrorKind::NotAuthorized | ErrorKind::NotAuthenticated => true,
             ErrorKind::Unsupported => true,
             ErrorKind::Refused if self.is_retriable() => true,
-            // A broker blames a record only with these codes. Without a code, the producer itself has refused the record.
+            // A broker blames a record only with these codes. Without a code, the producer itself
+            // has refused the record.
             ErrorKind::Refused => !matches!(
                 self.code(),
                 None | Some(
@@ -448,8 +471,9 @@ impl StdError for Error {
     }
 }
 
-/// The source by which Milena's crates mark the error of a dependency. Wrappers such as `anyhow::Error` hide the type of an error, but they
-/// pass its source on. It is not part of the API.
+/// The source by which Milena's crates mark the error of a dependency. Wrappers such as
+/// `anyhow::Error` hide the type of an error, but they pass its source on. It is not part of the
+/// API.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the record is not at fault")]
@@ -462,7 +486,8 @@ impl Unavailable {
     }
 }
 
-/// Like [`Unavailable`], but for a producer that will never send a record again. It is not part of the API.
+/// Like [`Unavailable`], but for a producer that will never send a record again. It is not part of
+/// the API.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the producer can no longer be used")]

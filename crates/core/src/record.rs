@@ -33,7 +33,8 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
     /// The headers in order. A key may occur several times.
     pub headers: &'a [Header<'a>],
-    /// The headers of a consumed record that is forwarded. They come before [`headers`](Self::headers).
+    /// The headers of a consumed record that is forwarded. They come before
+    /// [`headers`](Self::headers).
     pub forwarded_headers: Option<&'a Headers>,
 }
 
@@ -112,7 +113,8 @@ impl<'a> Record<'a> {
     pub fn batch_size_upper_bound(&self) -> usize {
         /// The additional bytes for the number of headers, if there are forwarded ones.
         const COUNT_MAX: usize = 5;
-        let forwarded = self.forwarded_headers.map_or(0, |headers| headers.encoded_len() + COUNT_MAX);
+        let forwarded =
+            self.forwarded_headers.map_or(0, |headers| headers.encoded_len() + COUNT_MAX);
         batch_size_upper_bound(self.key, self.value, self.headers) + forwarded
     }
 
@@ -213,7 +215,10 @@ mod tests {
             owned.headers.iter().map(|h| (h.key.to_string_lossy().into_owned(), h.value)).collect();
         let expected = [("a", Some("1")), ("b", None), ("c", Some("3"))];
         assert_eq!(headers, expected.map(|(key, value)| (key.to_owned(), value.map(Bytes::from))));
-        assert_eq!((&*owned.topic, owned.key.as_deref(), owned.value), ("u", Some(&b"k"[..]), None));
+        assert_eq!(
+            (&*owned.topic, owned.key.as_deref(), owned.value),
+            ("u", Some(&b"k"[..]), None)
+        );
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::task::{Context, Poll};
 
 use crate::sync::{AtomicBool, AtomicWaker, Ordering};
 
-/// A flag: many threads call [`notify`](Signal::notify), and the driver polls it. Several notifications may be merged into one.
+/// A flag: many threads call [`notify`](Signal::notify), and the driver polls it. Several
+/// notifications may be merged into one.
 #[derive(Debug, Default)]
 pub struct Signal {
     raised: AtomicBool,

@@ -1,18 +1,21 @@
 //! [`Warnings`]: tells the operator about problems that the client handles by itself, so that no call returns them as an error.
 //!
-//! There are two kinds. One is a retry without an end, which looks like an idle client from outside. The other is a reset of a consumer's
-//! position, which skips or repeats records.
+//! There are two kinds. One is a retry without an end, which looks like an idle client from
+//! outside. The other is a reset of a consumer's position, which skips or repeats records.
 //!
 //! # The rule for retries
 //!
-//! Work that has failed for ten seconds causes a warning with its last cause, and then one a minute. Shorter trouble is not reported,
-//! because Kafka needs up to nine seconds to replace a dead leader or coordinator.
+//! Work that has failed for ten seconds causes a warning with its last cause, and then one a
+//! minute. Shorter trouble is not reported, because Kafka needs up to nine seconds to replace a
+//! dead leader or coordinator.
 //!
-//! The owner of a retry loop keeps a `FailureStreak`, reports each failed attempt, and ends the streak after a success. Only a report can
-//! cause a warning, so work that is abandoned needs no cleanup. An attempt that hangs is reported by the timers of its connection.
+//! The owner of a retry loop keeps a `FailureStreak`, reports each failed attempt, and ends the
+//! streak after a success. Only a report can cause a warning, so work that is abandoned needs no
+//! cleanup. An attempt that hangs is reported by the timers of its connection.
 //!
-//! All work with the same [`Activity`] shares one line, such as "cannot fetch orders-0 and 999 more". Work that the last line did not
-//! include gets a new line early, but not within ten seconds of the last one.
+//! All work with the same [`Activity`] shares one line, such as "cannot fetch orders-0 and 999
+//! more". Work that the last line did not include gets a new line early, but not within ten seconds
+//! of the last one.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -26,14 +29,17 @@ use crate::time::Instant;
 
 /// How long work must fail before its first warning.
 pub(crate) const WARNING_DELAY: Duration = Duration::from_secs(10);
-/// The delay for an address that has never answered. That is usually a wrong setting, and not a failover.
+/// The delay for an address that has never answered. That is usually a wrong setting, and not a
+/// failover.
 const FIRST_CONTACT_DELAY: Duration = Duration::from_secs(1);
-/// The delay for a group that keeps rebalancing. Several instances that start together also cause one rebalance after the other.
+/// The delay for a group that keeps rebalancing. Several instances that start together also cause
+/// one rebalance after the other.
 const REBALANCE_LOOP_DELAY: Duration = Duration::from_mins(1);
 /// The time between two warnings about the same work.
 pub(crate) const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// The kinds of work that the client retries without a limit, or with a limit that may be very long.
+/// The kinds of work that the client retries without a limit, or with a limit that may be very
+/// long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
     /// Connecting to a bootstrap address, before any broker has answered.
@@ -166,7 +172,8 @@ impl fmt::Debug for ObserverSlot {
     }
 }
 
-/// Decides when to warn, and writes the warnings. The default suits owners that only call [`note_failing`](Self::note_failing).
+/// Decides when to warn, and writes the warnings. The default suits owners that only call
+/// [`note_failing`](Self::note_failing).
 #[derive(Debug, Default)]
 pub struct Warnings {
     /// The longest pause that the settings allow between two attempts.
@@ -177,12 +184,14 @@ pub struct Warnings {
     pub(crate) observer: ObserverSlot,
 }
 
-/// The latest failure of work that a consumer needs to get records, if that work has failed for long enough to cause a warning.
+/// The latest failure of work that a consumer needs to get records, if that work has failed for
+/// long enough to cause a warning.
 #[derive(Clone, Debug)]
 pub(crate) struct FailingRead {
     pub(crate) text: Arc<str>,
     pub(crate) since: Instant,
-    /// Successes are not reported. So the trouble is over when a further failure would begin a new streak.
+    /// Successes are not reported. So the trouble is over when a further failure would begin a new
+    /// streak.
     pub(crate) expires_at: Instant,
 }
 
@@ -208,7 +217,8 @@ struct FailingSubject {
     next_warning_at: Instant,
 }
 
-/// Limits the memory for work that recovers before it causes a warning. Further subjects still warn, but replace others in the count.
+/// Limits the memory for work that recovers before it causes a warning. Further subjects still
+/// warn, but replace others in the count.
 const SUBJECTS_MAX: usize = 100_000;
 
 impl Warnings {
@@ -218,8 +228,9 @@ impl Warnings {
 
     /// Adds a failure at this time to a streak, and returns when the streak began.
     ///
-    /// A failure that comes much later than a retry would have come starts a new streak. The work was then abandoned in between, or it
-    /// succeeded without a sign, like an idle partition that fetch responses leave out.
+    /// A failure that comes much later than a retry would have come starts a new streak. The work
+    /// was then abandoned in between, or it succeeded without a sign, like an idle partition that
+    /// fetch responses leave out.
     pub(crate) fn extend(&self, streak: &mut FailureStreak, at: Instant) -> Instant {
         let (first, latest) = match streak.span {
             Some((first, latest)) if at <= self.streak_ends_at(latest) => (first, latest.max(at)),
@@ -251,7 +262,8 @@ impl Warnings {
         self.note_failing(activity, subject, cause, since, now);
     }
 
-    /// Notes that work is still failing, for an owner that knows since when. Logs a warning if one is due.
+    /// Notes that work is still failing, for an owner that knows since when. Logs a warning if one
+    /// is due.
     pub fn note_failing(
         &mut self,
         activity: Activity,
@@ -260,8 +272,8 @@ impl Warnings {
         since: Instant,
         now: Instant,
     ) {
-        // A subject is counted from half of the delay on. Partitions that fail together then share the first warning, although their
-        // backoffs differ.
+        // A subject is counted from half of the delay on. Partitions that fail together then share
+        // the first warning, although their backoffs differ.
         let duration = now - since;
         if duration < activity.delay() / 2 {
             return;
@@ -269,7 +281,8 @@ impl Warnings {
 
         if activity.is_needed_to_read() && duration >= activity.delay() {
             let text = format!("cannot {} {subject}: {cause}", activity.verb()).into();
-            self.failing_read = Some(FailingRead { text, since, expires_at: self.streak_ends_at(now) });
+            self.failing_read =
+                Some(FailingRead { text, since, expires_at: self.streak_ends_at(now) });
         }
 
         let work = self.activities.entry(activity).or_default();
@@ -278,22 +291,29 @@ impl Warnings {
         }
         let failing = work.subjects.entry(subject.to_string()).or_default();
         failing.failed_at = now;
-        if duration < activity.delay() || now < failing.next_warning_at || now < work.next_warning_at {
+        if duration < activity.delay()
+            || now < failing.next_warning_at
+            || now < work.next_warning_at
+        {
             return;
         }
         work.next_warning_at = now + WARNING_DELAY;
         work.subjects.retain(|_, failing| now < failing.failed_at + WARNING_INTERVAL);
         let mut count = 0;
-        for failing in work.subjects.values_mut().filter(|failing| now < failing.failed_at + WARNING_DELAY) {
+        for failing in
+            work.subjects.values_mut().filter(|failing| now < failing.failed_at + WARNING_DELAY)
+        {
             failing.next_warning_at = now + WARNING_INTERVAL;
             count += 1;
         }
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         let (verb, seconds) = (activity.verb(), duration.as_secs());
-        let text = format!("cannot {verb} {subject}{others} (still trying after {seconds} s): {cause}");
+        let text =
+            format!("cannot {verb} {subject}{others} (still trying after {seconds} s): {cause}");
         match self.observer.0.get() {
             Some(observer) => observer(WarningKind::Retry, &text),
-            // A separate log target lets a program hide this warning if it reports the problem itself, like the `milena` command.
+            // A separate log target lets a program hide this warning if it reports the problem
+            // itself, like the `milena` command.
             None if activity == Activity::Bootstrap => {
                 tracing::warn!(target: "milena_core::bootstrap", "{text}");
             }
@@ -301,8 +321,8 @@ impl Warnings {
         }
     }
 
-    /// Warns that the coordinator has refused a member with `code`. A member that is refused after each join warns once a minute, and
-    /// says how often that has happened.
+    /// Warns that the coordinator has refused a member with `code`. A member that is refused after
+    /// each join warns once a minute, and says how often that has happened.
     pub(crate) fn note_lost_membership(&mut self, group: &str, code: ErrorCode, now: Instant) {
         let lost = &mut self.lost_memberships;
         lost.count += 1;
@@ -314,9 +334,16 @@ impl Warnings {
         *lost = LostMemberships { count: 0, next_warning_at: now + WARNING_INTERVAL };
     }
 
-    /// Warns that the position in a partition has moved, although the application did not seek. There is no rate limit, because an operator
-    /// needs the offsets of each partition to repair the damage.
-    pub(crate) fn note_reset(&self, partition: impl Display, old: i64, new: i64, reason: impl Display) {
+    /// Warns that the position in a partition has moved, although the application did not seek.
+    /// There is no rate limit, because an operator needs the offsets of each partition to repair
+    /// the damage.
+    pub(crate) fn note_reset(
+        &self,
+        partition: impl Display,
+        old: i64,
+        new: i64,
+        reason: impl Display,
+    ) {
         self.warn_of_reset(&format!(
             "the position in {partition} was reset from offset {old} to offset {new}: {reason}"
         ));

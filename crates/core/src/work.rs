@@ -1,5 +1,5 @@
-//! Counts the partitions and batches that the driver checks. Tests use it to limit the work per turn, because measured times are
-//! unreliable.
+//! Counts the partitions and batches that the driver checks. Tests use it to limit the work per
+//! turn, because measured times are unreliable.
 
 use std::cell::Cell;
 

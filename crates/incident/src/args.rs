@@ -21,17 +21,20 @@ Examples:
 
 /// Replay an incident: the host of a broker dies while two producers are sending
 ///
-/// The producer of Kafka 0.8 and Milena's producer send to all partitions of a topic at the same steady rate. Then the host of one broker
-/// dies: it does not respond at all, not even with a TCP reset. After the session timeout the cluster elects new leaders, and all seems
-/// well. But the old producer refreshes its metadata whenever topic.metadata.refresh.interval.ms has passed, and does so in the thread that
-/// sends. If it asks the dead host first, because the order of metadata.broker.list is random, all records wait for request.timeout.ms.
+/// The producer of Kafka 0.8 and Milena's producer send to all partitions of a topic at the same
+/// steady rate. Then the host of one broker dies: it does not respond at all, not even with a TCP
+/// reset. After the session timeout the cluster elects new leaders, and all seems well. But the old
+/// producer refreshes its metadata whenever topic.metadata.refresh.interval.ms has passed, and does
+/// so in the thread that sends. If it asks the dead host first, because the order of
+/// metadata.broker.list is random, all records wait for request.timeout.ms.
 ///
-/// The command prints events as they happen. Once a second it prints the longest wait of the records that were acknowledged in that second
-/// or are still waiting (…). At the end it prints a table and a summary, and writes a plot of the waits (--svg). A wait starts when the
-/// record was due, so it includes the time behind a blocked send.
+/// The command prints events as they happen. Once a second it prints the longest wait of the
+/// records that were acknowledged in that second or are still waiting (…). At the end it prints a
+/// table and a summary, and writes a plot of the waits (--svg). A wait starts when the record was
+/// due, so it includes the time behind a blocked send.
 ///
-/// Without -b the command uses three embedded brokers. With -b, --fault is the command that makes a broker's host fail. The topic is
-/// created and deleted again.
+/// Without -b the command uses three embedded brokers. With -b, --fault is the command that makes a
+/// broker's host fail. The topic is created and deleted again.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct IncidentArgs {
@@ -50,15 +53,17 @@ pub struct IncidentArgs {
     /// The old producer's topic.metadata.refresh.interval.ms (Kafka: 10m), or `never`
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = interval)]
     pub(crate) interval: Interval,
-    /// The old producer's request.timeout.ms (Kafka: 10s). A different value also changes the session timeout of the embedded cluster (6s)
-    /// and Milena's request.timeout.ms (30s) in proportion
+    /// The old producer's request.timeout.ms (Kafka: 10s). A different value also changes the
+    /// session timeout of the embedded cluster (6s) and Milena's request.timeout.ms (30s) in
+    /// proportion
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = time)]
     pub(crate) request_timeout: Duration,
     /// The records per second of each producer
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) rate: u32,
-    /// The random seed for the order in which the old producer asks the brokers. With the defaults, some refreshes ask the dead host first
-    /// and some do not. In the real incident it was one in three
+    /// The random seed for the order in which the old producer asks the brokers. With the defaults,
+    /// some refreshes ask the dead host first and some do not. In the real incident it was one in
+    /// three
     #[arg(long, value_name = "N", default_value_t = 14)]
     pub(crate) seed: u64,
     /// The topic. An existing topic is used unchanged
@@ -76,8 +81,8 @@ pub(crate) struct Interval(pub(super) Option<Duration>);
 impl IncidentArgs {
     /// The defaults, with all times divided by `speed`.
     pub fn at_speed(speed: u32) -> anyhow::Result<Self> {
-        let matches =
-            Self::augment_args(clap::Command::new("incident")).try_get_matches_from(["incident"])?;
+        let matches = Self::augment_args(clap::Command::new("incident"))
+            .try_get_matches_from(["incident"])?;
         let mut args = Self::from_arg_matches(&matches)?;
         args.duration /= speed;
         args.request_timeout /= speed;
@@ -99,9 +104,13 @@ impl IncidentArgs {
     pub(crate) fn scale(&self) -> Option<String> {
         let mut parts = Vec::new();
         match self.interval.0 {
-            None => parts.push("topic.metadata.refresh.interval.ms is negative instead of 10 min".to_owned()),
+            None => parts.push(
+                "topic.metadata.refresh.interval.ms is negative instead of 10 min".to_owned(),
+            ),
             Some(interval) if interval != REAL_INTERVAL => {
-                parts.push(format!("topic.metadata.refresh.interval.ms is {interval:?} instead of 10 min"));
+                parts.push(format!(
+                    "topic.metadata.refresh.interval.ms is {interval:?} instead of 10 min"
+                ));
             }
             Some(_) => {}
         }
@@ -134,7 +143,9 @@ fn time(text: &str) -> Result<Duration, String> {
 fn interval(text: &str) -> Result<Interval, String> {
     match text {
         "never" => Ok(Interval(None)),
-        _ => time(text).map(|time| Interval(Some(time))).map_err(|error| format!("{error}, or never")),
+        _ => time(text)
+            .map(|time| Interval(Some(time)))
+            .map_err(|error| format!("{error}, or never")),
     }
 }
 
@@ -143,7 +154,8 @@ mod tests {
     use super::*;
 
     fn parse(line: &[&str]) -> Result<IncidentArgs, clap::Error> {
-        let command = IncidentArgs::augment_args(clap::Command::new("incident").no_binary_name(true));
+        let command =
+            IncidentArgs::augment_args(clap::Command::new("incident").no_binary_name(true));
         IncidentArgs::from_arg_matches(&command.try_get_matches_from(line)?)
     }
 

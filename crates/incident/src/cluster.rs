@@ -76,7 +76,8 @@ impl IncidentCluster {
         Admin::builder(bootstrap).timeout(ADMIN_TIMEOUT).all_topics().build()
     }
 
-    /// Connects to a cluster, and creates the topic. `fault` is the shell command that stops a host.
+    /// Connects to a cluster, and creates the topic. `fault` is the shell command that stops a
+    /// host.
     ///
     /// # Errors
     /// The cluster is not available, or the topic cannot be created.
@@ -108,8 +109,8 @@ impl IncidentCluster {
         }
     }
 
-    /// Stops the host of a broker. Returns a description for the output. If the command fails, sends an
-    /// event.
+    /// Stops the host of a broker. Returns a description for the output. If the command fails,
+    /// sends an event.
     ///
     /// # Errors
     /// No broker is running.
@@ -139,7 +140,8 @@ impl IncidentCluster {
         }
     }
 
-    /// Ends the fault, and deletes the topic if this run has created it. Calls `warn` if the topic stays.
+    /// Ends the fault, and deletes the topic if this run has created it. Calls `warn` if the topic
+    /// stays.
     ///
     /// # Errors
     /// The fault may still be active.
@@ -157,19 +159,23 @@ impl IncidentCluster {
 
 impl Embedded {
     async fn open(args: &IncidentArgs) -> anyhow::Result<Box<Self>> {
-        let builder = EmbeddedCluster::builder().brokers(3).session_timeout(args.scaled(SESSION_TIMEOUT));
+        let builder =
+            EmbeddedCluster::builder().brokers(3).session_timeout(args.scaled(SESSION_TIMEOUT));
         let cluster = builder.start().await.context("the embedded cluster failed to start")?;
         let admin = Admin::builder(cluster.bootstrap()).timeout(ADMIN_TIMEOUT).build()?;
         make_topic(&admin, &cluster.broker_ids(), &args.topic).await?;
         Ok(Box::new(Self { cluster, admin, black_hole: None }))
     }
 
-    /// Selects a broker that is not the controller, so that the new leaders are elected as fast as possible.
+    /// Selects a broker that is not the controller, so that the new leaders are elected as fast as
+    /// possible.
     fn inject_fault(&mut self) -> anyhow::Result<String> {
         let controller = self.cluster.controller();
         let ids = self.cluster.running();
-        let id =
-            ids.into_iter().rfind(|id| Some(*id) != controller).ok_or_else(|| anyhow!("no broker runs"))?;
+        let id = ids
+            .into_iter()
+            .rfind(|id| Some(*id) != controller)
+            .ok_or_else(|| anyhow!("no broker runs"))?;
         self.black_hole = Some(self.cluster.black_hole(id)?);
         Ok(format!("FAULT: the host of broker {id} dies; it answers nothing, not even with a RST"))
     }
@@ -188,8 +194,10 @@ impl Remote {
         let view = view.map_err(|_| {
             anyhow!("no broker of {bootstrap} has returned metadata within {ADMIN_TIMEOUT:?}")
         })?;
-        let brokers: Vec<i32> = view.cluster.nodes().map(|node| node.id).take(MAX_BROKERS).collect();
-        let made_topic = make_topic(&admin, &brokers, &args.topic).await?.then(|| args.topic.clone());
+        let brokers: Vec<i32> =
+            view.cluster.nodes().map(|node| node.id).take(MAX_BROKERS).collect();
+        let made_topic =
+            make_topic(&admin, &brokers, &args.topic).await?.then(|| args.topic.clone());
         let (bootstrap, fault, heal) = (bootstrap.to_owned(), fault.to_owned(), args.heal.clone());
         Ok(Box::new(Self {
             bootstrap,
@@ -235,8 +243,9 @@ async fn make_topic(admin: &Admin, brokers: &[i32], name: &str) -> anyhow::Resul
     }
 }
 
-/// The replicas of each partition: a broker and the next one. So there is always a broker whose partitions have no replica
-/// on the dead host. Records for the other partitions wait, and delay all later responses of their broker.
+/// The replicas of each partition: a broker and the next one. So there is always a broker whose
+/// partitions have no replica on the dead host. Records for the other partitions wait, and delay
+/// all later responses of their broker.
 fn ring(brokers: &[i32]) -> Vec<Vec<i32>> {
     let next = brokers.iter().cycle().skip(1);
     let pairs = brokers.iter().zip(next);
@@ -246,8 +255,8 @@ fn ring(brokers: &[i32]) -> Vec<Vec<i32>> {
     replicas.iter().cycle().take(replicas.len() * LED_BY_EACH).cloned().collect()
 }
 
-/// Starts a shell command in its own process group, so that Ctrl-C stops only this program. Its output goes to standard
-/// error.
+/// Starts a shell command in its own process group, so that Ctrl-C stops only this program. Its
+/// output goes to standard error.
 fn start(command: &str) -> anyhow::Result<Child> {
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(command).stdin(Stdio::null()).stdout(io::stderr());
@@ -259,7 +268,8 @@ fn start(command: &str) -> anyhow::Result<Child> {
 #[cfg(unix)]
 fn end_process_group(leader: u32) {
     if let Some(leader) = rustix::process::Pid::from_raw(leader.cast_signed()) {
-        let _ended_already = rustix::process::kill_process_group(leader, rustix::process::Signal::TERM);
+        let _ended_already =
+            rustix::process::kill_process_group(leader, rustix::process::Signal::TERM);
     }
 }
 

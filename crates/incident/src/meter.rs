@@ -15,7 +15,8 @@ pub(crate) enum RecordStatus {
     Waiting,
 }
 
-/// A record. `due` is relative to the start of the run, and `wait` is the time from then to the result.
+/// A record. `due` is relative to the start of the run, and `wait` is the time from then to the
+/// result.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) due: Duration,
@@ -72,12 +73,15 @@ impl Meter {
         state.worst_since_report = state.worst_since_report.max(Some(wait));
     }
 
-    /// The longest wait of the records that have finished since the last call or are still waiting. `None` if there are none.
+    /// The longest wait of the records that have finished since the last call or are still waiting.
+    /// `None` if there are none.
     pub(crate) fn take_longest_wait(&self, now: Duration) -> Option<LongestWait> {
         let mut state = self.lock();
-        let ended = state.worst_since_report.take().map(|wait| LongestWait { wait, is_waiting: false });
+        let ended =
+            state.worst_since_report.take().map(|wait| LongestWait { wait, is_waiting: false });
         let oldest = state.waiting.values().next();
-        let waiting = oldest.map(|(due, _)| LongestWait { wait: now.saturating_sub(*due), is_waiting: true });
+        let waiting =
+            oldest.map(|(due, _)| LongestWait { wait: now.saturating_sub(*due), is_waiting: true });
         ended.into_iter().chain(waiting).max_by_key(|worst| worst.wait)
     }
 
@@ -86,11 +90,14 @@ impl Meter {
         self.lock().waiting.is_empty()
     }
 
-    /// All records in the order in which they were due, including those that were not sent yet because the producer is blocked.
+    /// All records in the order in which they were due, including those that were not sent yet
+    /// because the producer is blocked.
     pub(crate) fn samples(&self, now: Duration, schedule: &Schedule) -> Vec<Sample> {
         let state = self.lock();
-        let late =
-            schedule.due_from(state.next, now).into_iter().map(|record| (record.due, record.partition));
+        let late = schedule
+            .due_from(state.next, now)
+            .into_iter()
+            .map(|record| (record.due, record.partition));
         let waiting = state.waiting.values().copied().chain(late).map(|(due, partition)| Sample {
             due,
             wait: now.saturating_sub(due),
@@ -128,12 +135,20 @@ mod tests {
         let schedule = Schedule::new("t", 2, 2, Instant::now(), SECOND * 10);
         let samples = meter.samples(Duration::from_millis(2_600), &schedule);
         assert_eq!(samples.len(), 6);
-        assert_eq!(samples.iter().filter(|sample| sample.status == RecordStatus::Waiting).count(), 6);
+        assert_eq!(
+            samples.iter().filter(|sample| sample.status == RecordStatus::Waiting).count(),
+            6
+        );
         let samples = meter.samples(SECOND * 5, &Schedule::new("t", 1, 1, Instant::now(), SECOND));
         assert_eq!(samples.len(), 2);
         assert_eq!(
             samples[1],
-            Sample { due: SECOND * 2, wait: SECOND * 3, partition: 1, status: RecordStatus::Waiting }
+            Sample {
+                due: SECOND * 2,
+                wait: SECOND * 3,
+                partition: 1,
+                status: RecordStatus::Waiting
+            }
         );
     }
 
@@ -147,7 +162,10 @@ mod tests {
         assert!(!seen.is_waiting);
         assert_eq!(meter.take_longest_wait(SECOND), None);
         let samples = meter.samples(SECOND, &Schedule::new("t", 1, 1, Instant::now(), SECOND));
-        assert_eq!((samples.len(), samples[0].status, samples[0].partition), (1, RecordStatus::Failed, 3));
+        assert_eq!(
+            (samples.len(), samples[0].status, samples[0].partition),
+            (1, RecordStatus::Failed, 3)
+        );
         assert!(meter.is_idle());
     }
 }

@@ -25,8 +25,8 @@ pub(crate) struct NewProducer {
 }
 
 impl NewProducer {
-    /// Creates the producer. It has the default settings, except for linger.ms=0, like the old producer, and a shorter
-    /// request.timeout.ms if the run is shortened.
+    /// Creates the producer. It has the default settings, except for linger.ms=0, like the old
+    /// producer, and a shorter request.timeout.ms if the run is shortened.
     ///
     /// # Errors
     /// The bootstrap list is invalid.
@@ -44,10 +44,16 @@ impl NewProducer {
     ///
     /// # Errors
     /// The records are not acknowledged.
-    pub(crate) async fn warm_up(producer: &Producer, topic: &str, partitions: i32) -> anyhow::Result<()> {
+    pub(crate) async fn warm_up(
+        producer: &Producer,
+        topic: &str,
+        partitions: i32,
+    ) -> anyhow::Result<()> {
         for _ in 0..WARM_UP {
             for partition in 0..partitions {
-                deliver(producer, topic, partition).await.context("the new producer, before the run")?;
+                deliver(producer, topic, partition)
+                    .await
+                    .context("the new producer, before the run")?;
             }
         }
         Ok(())
@@ -60,7 +66,8 @@ impl NewProducer {
         events: mpsc::Sender<Event>,
     ) -> Self {
         let producer = Arc::new(producer);
-        let task = tokio::spawn(send(Arc::clone(&producer), schedule, meter, events)).abort_handle();
+        let task =
+            tokio::spawn(send(Arc::clone(&producer), schedule, meter, events)).abort_handle();
         Self { task, producer }
     }
 
@@ -88,10 +95,11 @@ async fn send(
         sleep(pause).await;
         for record in schedule.take_due() {
             meter.begin(record.number, record.due, record.partition);
-            let (producer, meter, events) = (Arc::clone(&producer), Arc::clone(&meter), events.clone());
+            let (producer, meter, events) =
+                (Arc::clone(&producer), Arc::clone(&meter), events.clone());
             let (topic, schedule) = (Arc::clone(&schedule.topic), schedule.clone());
-            // Each record has its own task, so that one that waits for the buffer does not block the others. The order
-            // does not matter here.
+            // Each record has its own task, so that one that waits for the buffer does not block
+            // the others. The order does not matter here.
             deliveries.spawn(async move {
                 let outcome = deliver(&producer, &topic, record.partition).await;
                 meter.end(

@@ -31,8 +31,10 @@ impl OldProducer {
         events: mpsc::Sender<Event>,
     ) -> anyhow::Result<Producer> {
         let mut config = ProducerConfig::default();
-        let interval =
-            args.interval.0.map_or_else(|| "-1".to_owned(), |interval| interval.as_millis().to_string());
+        let interval = args
+            .interval
+            .0
+            .map_or_else(|| "-1".to_owned(), |interval| interval.as_millis().to_string());
         for (key, value) in [
             ("metadata.broker.list", bootstrap),
             ("request.required.acks", "-1"),
@@ -44,12 +46,18 @@ impl OldProducer {
         }
         let on_refresh = move |report: &crate::old_producer::RefreshReport| {
             // Ignore the error: the receiver may already be gone.
-            let _ = events.blocking_send(Event::Refreshed { ended: Instant::now(), report: report.clone() });
+            let _ = events
+                .blocking_send(Event::Refreshed { ended: Instant::now(), report: report.clone() });
         };
-        Ok(Producer::builder(config).seed(args.seed).partitioner(ByNumber).on_refresh(on_refresh).build()?)
+        Ok(Producer::builder(config)
+            .seed(args.seed)
+            .partitioner(ByNumber)
+            .on_refresh(on_refresh)
+            .build()?)
     }
 
-    /// Sends a few records to each partition, so that the producer is connected and has the metadata before the run.
+    /// Sends a few records to each partition, so that the producer is connected and has the
+    /// metadata before the run.
     ///
     /// # Errors
     /// The records are not acknowledged.
@@ -60,7 +68,8 @@ impl OldProducer {
     ) -> anyhow::Result<Producer> {
         let sent = tokio::task::spawn_blocking(move || {
             for _ in 0..WARM_UP {
-                producer.send((0..partitions).map(|partition| message(&topic, partition)).collect())?;
+                producer
+                    .send((0..partitions).map(|partition| message(&topic, partition)).collect())?;
             }
             Ok::<_, crate::old_producer::SendError>(producer)
         });
@@ -80,7 +89,10 @@ impl OldProducer {
         let ended = Arc::<AtomicBool>::default();
         let old = Self { ended: Arc::clone(&ended) };
         let run = move || send(&producer, schedule, &meter, &events, &ended);
-        thread::Builder::new().name("old-producer".to_owned()).spawn(run).context("cannot start a thread")?;
+        thread::Builder::new()
+            .name("old-producer".to_owned())
+            .spawn(run)
+            .context("cannot start a thread")?;
         Ok(old)
     }
 }

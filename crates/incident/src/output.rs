@@ -23,7 +23,12 @@ pub trait IncidentOutput {
     fn show_text(&mut self, text: &str) -> Result<()>;
 
     /// Shows the longest wait of each producer since the last call.
-    fn show_waits(&mut self, at: Duration, old: Option<LongestWait>, new: Option<LongestWait>) -> Result<()> {
+    fn show_waits(
+        &mut self,
+        at: Duration,
+        old: Option<LongestWait>,
+        new: Option<LongestWait>,
+    ) -> Result<()> {
         self.show_text(&time_line::second(at, old, new))
     }
 
@@ -43,7 +48,10 @@ pub struct PageOutput<'a> {
 impl<'a> PageOutput<'a> {
     /// `show` receives the whole run so far, for each new point of the chart.
     pub fn new(duration: Duration, show: &'a dyn Fn(&IncidentProgress)) -> Self {
-        Self { progress: IncidentProgress { duration_ms: millis(duration), ..Default::default() }, show }
+        Self {
+            progress: IncidentProgress { duration_ms: millis(duration), ..Default::default() },
+            show,
+        }
     }
 }
 
@@ -57,7 +65,12 @@ impl IncidentOutput for PageOutput<'_> {
         Ok(())
     }
 
-    fn show_waits(&mut self, at: Duration, old: Option<LongestWait>, new: Option<LongestWait>) -> Result<()> {
+    fn show_waits(
+        &mut self,
+        at: Duration,
+        old: Option<LongestWait>,
+        new: Option<LongestWait>,
+    ) -> Result<()> {
         let point = |longest: LongestWait| (millis(at), millis(longest.wait));
         self.progress.old_waits.extend(old.map(point));
         self.progress.new_waits.extend(new.map(point));

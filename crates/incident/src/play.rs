@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use tokio::sync::mpsc;
-use tokio::time::{Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout};
+use tokio::time::{
+    Instant as TokioInstant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout,
+};
 
 use crate::args::IncidentArgs;
 use crate::cluster::IncidentCluster;
@@ -33,7 +35,8 @@ const MAX_PRINTED_FAILURES: u32 = 5;
 /// Plays the incident, and returns the plot as SVG.
 ///
 /// # Errors
-/// The topic has no leaders, a producer cannot start, the fault command fails, or the audience returns an error.
+/// The topic has no leaders, a producer cannot start, the fault command fails, or the audience
+/// returns an error.
 pub async fn play(
     cluster: &mut IncidentCluster,
     args: &IncidentArgs,
@@ -103,7 +106,12 @@ struct IncidentRun<'a> {
 }
 
 impl<'a> IncidentRun<'a> {
-    fn new(args: &'a IncidentArgs, start: Instant, before: View, output: &'a mut dyn IncidentOutput) -> Self {
+    fn new(
+        args: &'a IncidentArgs,
+        start: Instant,
+        before: View,
+        output: &'a mut dyn IncidentOutput,
+    ) -> Self {
         let addresses = before.brokers.iter().map(|(id, address)| (address.clone(), *id)).collect();
         Self {
             args,
@@ -125,8 +133,8 @@ impl<'a> IncidentRun<'a> {
         let IncidentArgs { rate, topic, duration, .. } = self.args;
         let partitions = self.before.leaders.len();
         let mut text = format!(
-            "On {cluster}: both producers send {rate} records/s each to the {partitions} partitions of {topic}, acks=all, for \
-             {duration:?}.\n"
+            "On {cluster}: both producers send {rate} records/s each to the {partitions} \
+             partitions of {topic}, acks=all, for {duration:?}.\n"
         );
         if let Some(scale) = self.args.scale() {
             text.push_str(&format!("So that it does not take hours, {scale}.\n"));
@@ -140,7 +148,8 @@ impl<'a> IncidentRun<'a> {
         let interval =
             interval.0.map_or_else(|| "never".to_owned(), |interval| format!("every {interval:?}"));
         format!(
-            "{rate} records/s each, acks=all; the old one refreshes {interval}, its request.timeout.ms is {request_timeout:?}"
+            "{rate} records/s each, acks=all; the old one refreshes {interval}, its \
+             request.timeout.ms is {request_timeout:?}"
         )
     }
 
@@ -184,9 +193,10 @@ impl<'a> IncidentRun<'a> {
 
     fn print_event(&mut self, event: Event) -> anyhow::Result<()> {
         let text = match event {
-            Event::Struck(Ok(took)) => {
-                time_line::line(self.start.elapsed(), &format!("the command took {}", time_line::wait(took)))
-            }
+            Event::Struck(Ok(took)) => time_line::line(
+                self.start.elapsed(),
+                &format!("the command took {}", time_line::wait(took)),
+            ),
             Event::Struck(Err(error)) => return Err(anyhow!(error)),
             // Before the start of the run.
             Event::Refreshed { ended, .. } if ended < self.start => return Ok(()),
@@ -219,7 +229,9 @@ impl<'a> IncidentRun<'a> {
         let moves = view.moves_from(&self.before);
         let text = match moves.is_empty() {
             false => format!("LEADERS HAVE MOVED: partition → broker {moves}"),
-            true => format!("A BROKER HAS LEFT the cluster. It led no partition of {}", self.args.topic),
+            true => {
+                format!("A BROKER HAS LEFT the cluster. It led no partition of {}", self.args.topic)
+            }
         };
         self.print(&time_line::line(at, &text))
     }

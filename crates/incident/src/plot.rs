@@ -17,8 +17,8 @@ const BOTTOM: f64 = 472.0;
 /// The number of points of a line. Each point is the longest wait of its part of the run.
 const BUCKETS: f64 = 400.0;
 
-/// Colours that colour-blind readers can distinguish, on light and dark backgrounds. Without CSS variables, because some viewers do not
-/// support them.
+/// Colours that colour-blind readers can distinguish, on light and dark backgrounds. Without CSS
+/// variables, because some viewers do not support them.
 const STYLE: &str = "\
   text { font: 13px system-ui, sans-serif; fill: #1c1c1c; }
   .title { font-size: 17px; font-weight: 600; }
@@ -59,12 +59,14 @@ struct Plot<'a> {
     scale: Scale,
     old: Points<'a>,
     new: Points<'a>,
-    /// The new producer's records between the fault and the leader change, only for partitions without a replica on the dead host.
+    /// The new producer's records between the fault and the leader change, only for partitions
+    /// without a replica on the dead host.
     untouched: Points<'a>,
     subtitle: &'a str,
 }
 
-/// The points of a producer: the longest wait in each part of the run, and the longest one of the failed records.
+/// The points of a producer: the longest wait in each part of the run, and the longest one of the
+/// failed records.
 #[derive(Debug, Default)]
 struct Points<'a> {
     longest: BTreeMap<u32, &'a Sample>,
@@ -108,7 +110,8 @@ struct Scale {
 impl Scale {
     fn of(old: &Points<'_>, new: &Points<'_>, length: Duration) -> Self {
         let all = || old.waits().chain(new.waits());
-        let seconds = |wait: Option<Duration>, or: f64| wait.map_or(or, |wait| wait.as_secs_f64().max(1e-6));
+        let seconds =
+            |wait: Option<Duration>, or: f64| wait.map_or(or, |wait| wait.as_secs_f64().max(1e-6));
         let least = seconds(all().min(), 1e-3);
         let most = seconds(all().max(), 1.0);
         // Do not extend the axis to very short waits. It is enough to see that they are short.
@@ -127,7 +130,8 @@ impl Scale {
         BOTTOM - (BOTTOM - TOP) * (power - lowest) / (highest - lowest)
     }
 
-    /// The distance between the labels of the x axis: 1, 2 or 5 times a power of ten seconds, with at most 12 labels.
+    /// The distance between the labels of the x axis: 1, 2 or 5 times a power of ten seconds, with
+    /// at most 12 labels.
     fn step(&self) -> f64 {
         let least = self.seconds / 12.0;
         let power = 10_f64.powf(least.log10().floor());
@@ -142,9 +146,10 @@ impl Scale {
 impl Plot<'_> {
     fn draw(&self) -> String {
         let mut out = format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" width=\"{WIDTH}\" height=\"{HEIGHT}\" \
-             role=\"img\">\n<title>A broker's host dies: how long records waited</title>\n<desc>{}</desc>\n\
-             <style>\n{STYLE}</style>\n<rect class=\"ground\" width=\"{WIDTH}\" height=\"{HEIGHT}\"/>\n",
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" \
+             width=\"{WIDTH}\" height=\"{HEIGHT}\" role=\"img\">\n<title>A broker's host dies: \
+             how long records waited</title>\n<desc>{}</desc>\n<style>\n{STYLE}</style>\n<rect \
+             class=\"ground\" width=\"{WIDTH}\" height=\"{HEIGHT}\"/>\n",
             escape(self.summary.findings().trim_end())
         );
         self.heading(&mut out);
@@ -168,7 +173,10 @@ impl Plot<'_> {
             let (x, y) = (LEFT + 330.0 * column, 68.0 + 20.0 * row);
             _ = if class == "held" {
                 let y = y - 7.0;
-                writeln!(out, "<rect class=\"held\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"24\" height=\"14\"/>")
+                writeln!(
+                    out,
+                    "<rect class=\"held\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"24\" height=\"14\"/>"
+                )
             } else {
                 writeln!(out, "<path class=\"line {class}\" d=\"M{x:.1} {y:.1}h24\"/>")
             };
@@ -196,8 +204,11 @@ impl Plot<'_> {
             let wait = Duration::from_secs_f64(10_f64.powi(power));
             let y = scale.y(wait);
             _ = writeln!(out, "<path class=\"grid\" d=\"M{LEFT} {y:.1}H{RIGHT}\"/>");
-            let label =
-                if power < 0 { format!("{} ms", millis(power)) } else { format!("{} s", wait.as_secs()) };
+            let label = if power < 0 {
+                format!("{} ms", millis(power))
+            } else {
+                format!("{} s", wait.as_secs())
+            };
             text(out, LEFT - 8.0, y + 4.5, "end", &label);
         }
         let step = scale.step();
@@ -209,13 +220,23 @@ impl Plot<'_> {
             text(out, x, BOTTOM + 20.0, "middle", &format!("{tick:.digits$}"));
             tick += step;
         }
-        _ = writeln!(out, "<path class=\"axis\" d=\"M{LEFT} {TOP}V{BOTTOM}H{RIGHT}\" fill=\"none\"/>");
+        _ = writeln!(
+            out,
+            "<path class=\"axis\" d=\"M{LEFT} {TOP}V{BOTTOM}H{RIGHT}\" fill=\"none\"/>"
+        );
         let middle = f64::midpoint(LEFT, RIGHT);
-        text(out, middle, BOTTOM + 44.0, "middle", "when the record was due, in seconds since the start");
+        text(
+            out,
+            middle,
+            BOTTOM + 44.0,
+            "middle",
+            "when the record was due, in seconds since the start",
+        );
         let middle = f64::midpoint(TOP, BOTTOM);
         _ = writeln!(
             out,
-            "<text class=\"middle\" transform=\"translate(18 {middle}) rotate(-90)\">from due to acknowledged (log scale)</text>"
+            "<text class=\"middle\" transform=\"translate(18 {middle}) rotate(-90)\">from due to \
+             acknowledged (log scale)</text>"
         );
     }
 
@@ -226,7 +247,8 @@ impl Plot<'_> {
             let (width, height) = ((to - from).max(1.5), BOTTOM - TOP);
             _ = writeln!(
                 out,
-                "<rect class=\"held\" x=\"{from:.1}\" y=\"{TOP}\" width=\"{width:.1}\" height=\"{height:.1}\"/>"
+                "<rect class=\"held\" x=\"{from:.1}\" y=\"{TOP}\" width=\"{width:.1}\" \
+                 height=\"{height:.1}\"/>"
             );
         }
     }
@@ -244,11 +266,15 @@ impl Plot<'_> {
         }
         for sample in points.failed.values() {
             let (x, y) = place(sample);
-            _ = writeln!(out, "<path class=\"failed {class}\" d=\"M{x:.1} {y:.1}m-4 -4l8 8m0 -8l-8 8\"/>");
+            _ = writeln!(
+                out,
+                "<path class=\"failed {class}\" d=\"M{x:.1} {y:.1}m-4 -4l8 8m0 -8l-8 8\"/>"
+            );
         }
     }
 
-    /// Draws a vertical line with a label. `below` moves the label down, so that two labels do not overlap.
+    /// Draws a vertical line with a label. `below` moves the label down, so that two labels do not
+    /// overlap.
     fn event(&self, out: &mut String, at: Duration, below: f64, label: &str) {
         let x = self.scale.x(at);
         let top = TOP - 32.0 + below;
@@ -335,7 +361,9 @@ mod tests {
         let y = |millis| scale.y(Duration::from_millis(millis));
         assert!((y(1) - BOTTOM).abs() < 0.01 && (y(10_000) - TOP).abs() < 0.01);
         assert!(((y(10) - y(100)) - (y(100) - y(1_000))).abs() < 0.01);
-        assert!((scale.y(Duration::ZERO) - BOTTOM).abs() < 0.01 && (y(1_000_000) - TOP).abs() < 0.01);
+        assert!(
+            (scale.y(Duration::ZERO) - BOTTOM).abs() < 0.01 && (y(1_000_000) - TOP).abs() < 0.01
+        );
         assert!((scale.x(Duration::from_secs(500)) - RIGHT).abs() < 0.01);
         assert!((scale.step() - 5.0).abs() < 1e-9);
     }
@@ -343,13 +371,19 @@ mod tests {
     #[test]
     fn plot_without_records_is_valid() {
         let svg = svg(&Summary::default(), Duration::from_secs(1), "");
-        assert!(svg.contains("title") && !svg.contains("class=\"line old\" d=\"M78.0 1\""), "{svg}");
+        assert!(
+            svg.contains("title") && !svg.contains("class=\"line old\" d=\"M78.0 1\""),
+            "{svg}"
+        );
     }
 
     #[test]
     fn failures_are_crosses() {
         let mut play = play();
         play.old[1].status = RecordStatus::Failed;
-        assert_eq!(svg(&play, Duration::from_secs(50), "").matches("class=\"failed old\"").count(), 1);
+        assert_eq!(
+            svg(&play, Duration::from_secs(50), "").matches("class=\"failed old\"").count(),
+            1
+        );
     }
 }

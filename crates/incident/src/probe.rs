@@ -40,7 +40,8 @@ impl View {
         let mut view = Self { brokers, ..Self::default() };
         let topics = response.topics.iter().filter(|found| found.name.as_deref() == Some(topic));
         for partition in topics.flat_map(|topic| &topic.partitions) {
-            let leader = Some(partition.leader_id).filter(|leader| view.brokers.contains_key(leader));
+            let leader =
+                Some(partition.leader_id).filter(|leader| view.brokers.contains_key(leader));
             view.leaders.insert(partition.partition_index, leader);
             view.replicas.insert(partition.partition_index, partition.replica_nodes.clone());
         }
@@ -52,14 +53,18 @@ impl View {
         !self.leaders.is_empty() && self.leaders.values().all(Option::is_some)
     }
 
-    /// The partitions with a replica on one of these brokers. With acks=all they have to wait for it.
+    /// The partitions with a replica on one of these brokers. With acks=all they have to wait for
+    /// it.
     pub(crate) fn touched_by(&self, brokers: &BTreeSet<i32>) -> BTreeSet<i32> {
-        let touched =
-            self.replicas.iter().filter(|(_, replicas)| replicas.iter().any(|id| brokers.contains(id)));
+        let touched = self
+            .replicas
+            .iter()
+            .filter(|(_, replicas)| replicas.iter().any(|id| brokers.contains(id)));
         touched.map(|(partition, _)| *partition).collect()
     }
 
-    /// Returns the brokers that have left the cluster since `before`, once all partitions have leaders again.
+    /// Returns the brokers that have left the cluster since `before`, once all partitions have
+    /// leaders again.
     pub(crate) fn has_moved_from(&self, before: &Self) -> Option<BTreeSet<i32>> {
         let gone: BTreeSet<i32> =
             before.brokers.keys().filter(|id| !self.brokers.contains_key(id)).copied().collect();
@@ -68,8 +73,10 @@ impl View {
 
     /// The partitions with a new leader, such as `2 → 1, 5 → 3`.
     pub(crate) fn moves_from(&self, before: &Self) -> String {
-        let moved =
-            self.leaders.iter().filter(|(partition, leader)| before.leaders.get(partition) != Some(*leader));
+        let moved = self
+            .leaders
+            .iter()
+            .filter(|(partition, leader)| before.leaders.get(partition) != Some(*leader));
         let moves: Vec<String> = moved
             .map(|(partition, leader)| {
                 let leader = leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
@@ -80,7 +87,8 @@ impl View {
     }
 }
 
-/// Asks each broker from its own thread, so that a dead one does not block the others. Dropping this stops the threads.
+/// Asks each broker from its own thread, so that a dead one does not block the others. Dropping
+/// this stops the threads.
 #[derive(Debug)]
 pub(crate) struct Probe {
     ended: Arc<AtomicBool>,

@@ -32,7 +32,13 @@ pub(crate) struct Due {
 }
 
 impl Schedule {
-    pub(crate) fn new(topic: &str, partitions: u32, rate: u32, start: Instant, end: Duration) -> Self {
+    pub(crate) fn new(
+        topic: &str,
+        partitions: u32,
+        rate: u32,
+        start: Instant,
+        end: Duration,
+    ) -> Self {
         Self { topic: topic.into(), partitions: partitions.max(1), rate, start, end, next: 0 }
     }
 

@@ -76,7 +76,9 @@ impl Summary {
     /// The waits of both producers before and after the fault.
     pub fn rows(&self) -> [[String; 8]; 2] {
         let row = |name: &str, samples: &[Sample]| {
-            let failed = samples.iter().filter(|sample| sample.status == RecordStatus::Failed).count() as u64;
+            let failed =
+                samples.iter().filter(|sample| sample.status == RecordStatus::Failed).count()
+                    as u64;
             let before = |sample: &Sample| sample.due + sample.wait < self.fault;
             let longest = |what: &dyn Fn(&Sample) -> bool| show(longest(samples, what));
             [
@@ -125,12 +127,16 @@ impl Summary {
 
     fn cluster_findings(&self) -> String {
         let Some(moved) = self.moved else {
-            return "no partition has a new leader. Either the run was too short, or the dead host led no partition."
+            return "no partition has a new leader. Either the run was too short, or the dead host \
+                led no partition."
                 .to_owned();
         };
         let dead: Vec<String> = self.dead.iter().map(ToString::to_string).collect();
         let took = wait(moved.saturating_sub(self.fault));
-        format!("the host of broker {} died. Its partitions had other leaders after {took}.", dead.join(", "))
+        format!(
+            "the host of broker {} died. Its partitions had other leaders after {took}.",
+            dead.join(", ")
+        )
     }
 
     fn old_producer_findings(&self) -> String {
@@ -140,13 +146,13 @@ impl Summary {
         let refreshes = match (after, longest_refresh) {
             (0, _) => "it has not refreshed its metadata after the fault.".to_owned(),
             (after, None) => format!(
-                "it has refreshed its metadata {} after the fault, and never asked the dead host first (another --seed may \
-                 change that).",
+                "it has refreshed its metadata {} after the fault, and never asked the dead host \
+                 first (another --seed may change that).",
                 times(after)
             ),
             (after, Some(longest)) => format!(
-                "it has refreshed its metadata {} after the fault, and asked the dead host first {}. That blocked all \
-                 records for up to {} (request.timeout.ms is {}).",
+                "it has refreshed its metadata {} after the fault, and asked the dead host first \
+                 {}. That blocked all records for up to {} (request.timeout.ms is {}).",
                 times(after),
                 times(held_up.len()),
                 wait(longest),
@@ -223,7 +229,12 @@ mod tests {
     use super::*;
 
     fn sample(due: u64, wait: u64, partition: i32, status: RecordStatus) -> Sample {
-        Sample { due: Duration::from_millis(due), wait: Duration::from_millis(wait), partition, status }
+        Sample {
+            due: Duration::from_millis(due),
+            wait: Duration::from_millis(wait),
+            partition,
+            status,
+        }
     }
 
     fn refresh(at: u64, silent: Option<u64>) -> Refresh {
@@ -234,7 +245,8 @@ mod tests {
             duration: Duration::from_millis(millis),
             error: Some(RequestError::Connect { broker: broker(), source }),
         });
-        let answered = MetadataAttempt { broker: broker(), duration: Duration::from_millis(1), error: None };
+        let answered =
+            MetadataAttempt { broker: broker(), duration: Duration::from_millis(1), error: None };
         let asked: Vec<MetadataAttempt> = silent.into_iter().chain([answered]).collect();
         let took = asked.iter().map(|asked| asked.duration).sum();
         let report = RefreshReport { started: Duration::ZERO, duration: took, attempts: asked };
@@ -245,7 +257,11 @@ mod tests {
     fn play() -> Summary {
         let ok = RecordStatus::Acknowledged;
         Summary {
-            old: vec![sample(0, 2, 0, ok), sample(5_000, 10_100, 2, ok), sample(21_000, 10_002, 0, ok)],
+            old: vec![
+                sample(0, 2, 0, ok),
+                sample(5_000, 10_100, 2, ok),
+                sample(21_000, 10_002, 0, ok),
+            ],
             new: vec![
                 sample(0, 3, 0, ok),
                 sample(5_000, 9_150, 2, ok),
@@ -266,10 +282,12 @@ mod tests {
         assert_eq!(
             play().findings(),
             "Cluster: the host of broker 3 died. Its partitions had other leaders after 9.0 s.\n\
-             Old producer: it has refreshed its metadata twice after the fault, and asked the dead host first once. That \
-             blocked all records for up to 10.0 s (request.timeout.ms is 10.0 s). The longest wait of a record was 10.1 s.\n\
-             New producer: the longest wait of a record was 9.2 s, 150.0 ms more than the leader change took. On partitions \
-             without a replica on the dead host it was 5.0 ms. After the leader change it was 4.0 ms.\n"
+             Old producer: it has refreshed its metadata twice after the fault, and asked the \
+             dead host first once. That blocked all records for up to 10.0 s (request.timeout.ms \
+             is 10.0 s). The longest wait of a record was 10.1 s.\nNew producer: the longest wait \
+             of a record was 9.2 s, 150.0 ms more than the leader change took. On partitions \
+             without a replica on the dead host it was 5.0 ms. After the leader change it was 4.0 \
+             ms.\n"
         );
     }
 
@@ -283,10 +301,11 @@ mod tests {
         play.new[3].wait = Duration::from_secs(30);
         assert_eq!(
             play.findings(),
-            "Cluster: no partition has a new leader. Either the run was too short, or the dead host led no partition.\n\
-             Old producer: it has refreshed its metadata once after the fault, and never asked the dead host first (another \
-             --seed may change that). The longest wait of a record was 10.1 s.\n\
-             New producer: the longest wait of a record was more than 30.0 s.\n"
+            "Cluster: no partition has a new leader. Either the run was too short, or the dead \
+             host led no partition.\nOld producer: it has refreshed its metadata once after the \
+             fault, and never asked the dead host first (another --seed may change that). The \
+             longest wait of a record was 10.1 s.\nNew producer: the longest wait of a record was \
+             more than 30.0 s.\n"
         );
     }
 

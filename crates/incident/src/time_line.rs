@@ -34,7 +34,8 @@ pub(crate) fn second(at: Duration, old: Option<LongestWait>, new: Option<Longest
     line(at, format!("  longest wait   old {:<12} new {}", show(old), show(new)).trim_end())
 }
 
-/// Describes a refresh: which brokers were asked, and how long each one took. `brokers` maps addresses to ids.
+/// Describes a refresh: which brokers were asked, and how long each one took. `brokers` maps
+/// addresses to ids.
 pub(crate) fn refresh(report: &RefreshReport, brokers: &BTreeMap<String, i32>) -> String {
     let ask = |asked: &MetadataAttempt| {
         let address = asked.broker.to_string();
@@ -83,20 +84,25 @@ mod tests {
         let report = RefreshReport {
             started: Duration::ZERO,
             duration: Duration::from_secs(10),
-            attempts: vec![asked(3, 10_003, timed_out(3)), asked(4, 0, timed_out(4)), asked(1, 2, None)],
+            attempts: vec![
+                asked(3, 10_003, timed_out(3)),
+                asked(4, 0, timed_out(4)),
+                asked(1, 2, None),
+            ],
         };
         let brokers = BTreeMap::from([("h:1".to_owned(), 1), ("h:3".to_owned(), 3)]);
         assert_eq!(
             refresh(&report, &brokers),
-            "old producer has refreshed: asked broker 3 (no response within 10.0 s), then h:4 (failed: cannot connect to \
-             h:4: timed out), then broker 1 (response after 2.0 ms)"
+            "old producer has refreshed: asked broker 3 (no response within 10.0 s), then h:4 \
+             (failed: cannot connect to h:4: timed out), then broker 1 (response after 2.0 ms)"
         );
     }
 
     #[test]
     fn second_shows_the_longest_waits() {
-        let worst =
-            |millis, is_waiting| Some(LongestWait { wait: Duration::from_millis(millis), is_waiting });
+        let worst = |millis, is_waiting| {
+            Some(LongestWait { wait: Duration::from_millis(millis), is_waiting })
+        };
         let text = second(Duration::from_secs(12), worst(3_400, true), worst(2, false));
         assert_eq!(text, "  12.0 s    longest wait   old 3.4 s …      new 2.0 ms\n");
         assert!(second(Duration::ZERO, None, None).ends_with("old -            new -\n"));

@@ -1,4 +1,5 @@
-//! Snapshots of the metrics of Milena's clients and brokers, and their formats. `milena` and `milena-broker` export the types.
+//! Snapshots of the metrics of Milena's clients and brokers, and their formats. `milena` and
+//! `milena-broker` export the types.
 //!
 //! | file | content |
 //! |---|---|

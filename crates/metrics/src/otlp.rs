@@ -15,8 +15,8 @@ pub(crate) const PUSHED_GROUP: &str = "telemetry";
 const DELTA: i32 = 1;
 const CUMULATIVE: i32 = 2;
 
-/// Limits the memory of a decoded push. Each data point repeats the name and the labels, so a small payload could otherwise decode to
-/// gigabytes.
+/// Limits the memory of a decoded push. Each data point repeats the name and the labels, so a small
+/// payload could otherwise decode to gigabytes.
 const DECODED_BYTES_MAX: usize = 16 << 20;
 const ATTRIBUTES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 256;
@@ -39,9 +39,11 @@ pub struct PayloadHeader {
 #[error("invalid OTLP payload: {0}")]
 pub struct PayloadError(String);
 
-/// Returns the name under which a client pushes a metric, such as `org.apache.kafka.producer.record.send.total`.
+/// Returns the name under which a client pushes a metric, such as
+/// `org.apache.kafka.producer.record.send.total`.
 pub fn telemetry_name(metric: &Metric) -> String {
-    format!("{NAME_PREFIX}{}.{}", metric.group.replace("-metrics", ""), metric.name).replace('-', ".")
+    format!("{NAME_PREFIX}{}.{}", metric.group.replace("-metrics", ""), metric.name)
+        .replace('-', ".")
 }
 
 /// Whether a subscription with these entries asks for the metric with this telemetry name.
@@ -75,9 +77,11 @@ pub fn encode(metrics: &Metrics, header: &PayloadHeader) -> Vec<u8> {
     MetricsData { resources: vec![ResourceMetrics { resource, scopes }] }.encode_to_vec()
 }
 
-/// Decodes the gauges and sums of a payload. Each gets its attributes, those of its resource, and `labels`.
+/// Decodes the gauges and sums of a payload. Each gets its attributes, those of its resource, and
+/// `labels`.
 ///
-/// A sum of deltas is not a total since the start, so it becomes a gauge. Of repeated series, only the first is kept.
+/// A sum of deltas is not a total since the start, so it becomes a gauge. Of repeated series, only
+/// the first is kept.
 ///
 /// # Errors
 /// The payload is malformed, or its metrics would take too much memory.
@@ -133,18 +137,22 @@ fn to_attributes(labels: &MetricLabels) -> Vec<KeyValue> {
 
 /// An attribute does not replace a label, so that a client cannot impersonate another one.
 fn add_attributes(labels: &MetricLabels, attributes: &[KeyValue]) -> MetricLabels {
-    attributes.iter().take(ATTRIBUTES_MAX).fold(labels.clone(), |labels, KeyValue { key, value }| {
-        let extended = match value {
-            Some(AnyValue { string: Some(text), .. }) => labels.with(key, text),
-            Some(AnyValue { int: Some(number), .. }) => labels.with(key, number),
-            _ => return labels,
-        };
-        if extended.iter().count() > labels.iter().count() { extended } else { labels }
-    })
+    attributes.iter().take(ATTRIBUTES_MAX).fold(
+        labels.clone(),
+        |labels, KeyValue { key, value }| {
+            let extended = match value {
+                Some(AnyValue { string: Some(text), .. }) => labels.with(key, text),
+                Some(AnyValue { int: Some(number), .. }) => labels.with(key, number),
+                _ => return labels,
+            };
+            if extended.iter().count() > labels.iter().count() { extended } else { labels }
+        },
+    )
 }
 
-// The messages of OpenTelemetry's metrics.proto, with only the fields that Kafka's clients use. prost skips all others. The crate
-// `opentelemetry-proto` has the complete messages, but it would add OpenTelemetry's whole SDK to every client.
+// The messages of OpenTelemetry's metrics.proto, with only the fields that Kafka's clients use.
+// prost skips all others. The crate `opentelemetry-proto` has the complete messages, but it would
+// add OpenTelemetry's whole SDK to every client.
 
 #[derive(Message)]
 struct MetricsData {
@@ -242,7 +250,8 @@ mod tests {
             of_topic("byte-total", MetricKind::Counter, "a", 7.0),
         ]);
         let resource = MetricLabels::default().with("group_id", "g");
-        let payload = encode(&metrics, &PayloadHeader { resource, is_delta: true, start_time: 1, time: 2 });
+        let payload =
+            encode(&metrics, &PayloadHeader { resource, is_delta: true, start_time: 1, time: 2 });
         assert_eq!(payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), OF_JAVA);
     }
 
@@ -252,7 +261,11 @@ mod tests {
         let payload: Vec<u8> = (0..OF_JAVA.len()).step_by(2).map(byte).collect();
         let decoded = decode(&payload, &MetricLabels::default()).unwrap();
         let labels = MetricLabels::default().with("group_id", "g").with("topic", "a");
-        assert!(decoded.iter().all(|metric| metric.labels == labels && metric.kind == MetricKind::Gauge));
+        assert!(
+            decoded
+                .iter()
+                .all(|metric| metric.labels == labels && metric.kind == MetricKind::Gauge)
+        );
         assert_eq!(decoded.iter().map(|metric| metric.value).collect::<Vec<_>>(), [0.0, 7.0]);
         assert!((1..payload.len()).all(|end| decode(&payload[..end], &labels).is_err()));
     }
@@ -260,18 +273,23 @@ mod tests {
     #[test]
     fn series_that_prometheus_cannot_tell_apart_is_decoded_once() {
         let metrics = Metrics::from_iter(
-            ["byte-rate", "byte-rate", "Byte_Rate"].map(|name| of_topic(name, MetricKind::Gauge, "a", 1.0)),
+            ["byte-rate", "byte-rate", "Byte_Rate"]
+                .map(|name| of_topic(name, MetricKind::Gauge, "a", 1.0)),
         );
-        let decoded = decode(&encode(&metrics, &PayloadHeader::default()), &MetricLabels::default()).unwrap();
+        let decoded =
+            decode(&encode(&metrics, &PayloadHeader::default()), &MetricLabels::default()).unwrap();
         assert_eq!(decoded.iter().len(), 1);
     }
 
     #[test]
     fn attributes_neither_replace_labels_nor_break_the_page() {
-        let attribute =
-            |key: &str| KeyValue { key: key.into(), value: Some(AnyValue { string: None, int: Some(1) }) };
+        let attribute = |key: &str| KeyValue {
+            key: key.into(),
+            value: Some(AnyValue { string: None, int: Some(1) }),
+        };
         let labels = MetricLabels::default().with("client_id", "c");
-        let labels = add_attributes(&labels, &["Client.Id", "node.id", "__name__", "", "7"].map(attribute));
+        let labels =
+            add_attributes(&labels, &["Client.Id", "node.id", "__name__", "", "7"].map(attribute));
         assert_eq!(
             labels.iter().collect::<Vec<_>>(),
             [("client_id", "c"), ("name__", "1"), ("node_id", "1")]
@@ -280,7 +298,8 @@ mod tests {
 
     #[test]
     fn admin_24_small_payload_cannot_decode_to_much_memory() {
-        let metrics = Metrics::from_iter(vec![of_topic("byte-rate", MetricKind::Gauge, "a", 0.0); 200]);
+        let metrics =
+            Metrics::from_iter(vec![of_topic("byte-rate", MetricKind::Gauge, "a", 0.0); 200]);
         let resource = MetricLabels::default().with("group_id", "g".repeat(100_000));
         let payload = encode(&metrics, &PayloadHeader { resource, ..Default::default() });
         let error = decode(&payload, &MetricLabels::default()).unwrap_err();

@@ -18,15 +18,18 @@ impl Metrics {
             let name = names.entry((&metric.name, metric.group)).or_insert_with(|| metric.family());
             families.entry(name.clone()).or_default().push(metric);
         }
-        fmt::from_fn(|f| families.iter().try_for_each(|(name, metrics)| write_family(f, name, metrics)))
-            .to_string()
+        fmt::from_fn(|f| {
+            families.iter().try_for_each(|(name, metrics)| write_family(f, name, metrics))
+        })
+        .to_string()
     }
 }
 
 impl Metric {
     /// Returns the name in Prometheus, such as `kafka_producer_record_send_total`.
     ///
-    /// Clients have the names that Micrometer gives to Java's, and brokers those of the usual rules of the JMX exporter.
+    /// Clients have the names that Micrometer gives to Java's, and brokers those of the usual rules
+    /// of the JMX exporter.
     pub fn prometheus_name(&self) -> String {
         self.family() + self.kind.suffix()
     }
@@ -34,7 +37,9 @@ impl Metric {
     fn family(&self) -> String {
         let Self { group, name, .. } = self;
         identifier(&match group.split_once(":type=") {
-            Some((domain, class)) => format!("{domain}_{class}_{}", name.replace("PerSec", "_total")),
+            Some((domain, class)) => {
+                format!("{domain}_{class}_{}", name.replace("PerSec", "_total"))
+            }
             // With this prefix, a client cannot push a metric that passes for one of the broker.
             None if *group == PUSHED_GROUP => {
                 format!("kafka_{group}_{}", name.trim_start_matches(NAME_PREFIX))
@@ -60,7 +65,9 @@ fn write_family(f: &mut fmt::Formatter<'_>, name: &str, metrics: &[&Metric]) -> 
     let kind = match first.kind {
         MetricKind::Counter => "counter",
         MetricKind::Gauge => "gauge",
-        MetricKind::HistogramBucket | MetricKind::HistogramSum | MetricKind::HistogramCount => "histogram",
+        MetricKind::HistogramBucket | MetricKind::HistogramSum | MetricKind::HistogramCount => {
+            "histogram"
+        }
     };
     writeln!(f, "# HELP {name} {}\n# TYPE {name} {kind}", escaped(first.help, &['\\', '\n']))?;
     for metric in metrics {

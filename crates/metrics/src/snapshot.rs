@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 /// A snapshot of metrics, with Kafka's names.
 ///
-/// To show several clients on one page, [`extend`](Extend::extend) the snapshot of one with those of the others.
+/// To show several clients on one page, [`extend`](Extend::extend) the snapshot of one with those
+/// of the others.
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize))]
 pub struct Metrics(Vec<Metric>);
@@ -35,7 +36,8 @@ impl Metric {
     #[doc(hidden)]
     pub fn estimated_size(&self) -> usize {
         const LABEL_OVERHEAD: usize = 96;
-        let labels = self.labels.iter().map(|(name, value)| name.len() + value.len() + LABEL_OVERHEAD);
+        let labels =
+            self.labels.iter().map(|(name, value)| name.len() + value.len() + LABEL_OVERHEAD);
         size_of::<Self>() + self.name.len() + labels.sum::<usize>()
     }
 }
@@ -63,7 +65,8 @@ pub enum MetricKind {
 pub struct MetricLabels(Arc<BTreeMap<Arc<str>, Arc<str>>>);
 
 impl MetricLabels {
-    /// Returns a copy with one more label, or with another value for it. The name is changed to one that Prometheus accepts.
+    /// Returns a copy with one more label, or with another value for it. The name is changed to one
+    /// that Prometheus accepts.
     #[must_use]
     pub fn with(&self, name: &str, value: impl Display) -> Self {
         let name = identifier(name.trim_start_matches(|c: char| !c.is_ascii_alphabetic()));
@@ -87,21 +90,27 @@ impl MetricLabels {
 
 /// Converts to lower case, with `_` for everything but letters and digits.
 pub(crate) fn identifier(text: &str) -> String {
-    text.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' }).collect()
+    text.chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '_' })
+        .collect()
 }
 
 impl Metrics {
-    /// Returns the value of the first metric with this name. A metric of the whole client comes before the metrics of its topics and
-    /// brokers.
+    /// Returns the value of the first metric with this name. A metric of the whole client comes
+    /// before the metrics of its topics and brokers.
     pub fn get(&self, name: &str) -> Option<f64> {
         self.get_with(name, &[])
     }
 
-    /// Returns the value of the first metric with this name that has these labels, such as `[("topic", "orders")]`.
+    /// Returns the value of the first metric with this name that has these labels, such as
+    /// `[("topic", "orders")]`.
     pub fn get_with(&self, name: &str, labels: &[(&str, &str)]) -> Option<f64> {
-        let has_labels =
-            |metric: &Metric| labels.iter().all(|(name, value)| metric.labels.get(name) == Some(value));
-        self.iter().find(|metric| metric.name == name && has_labels(metric)).map(|metric| metric.value)
+        let has_labels = |metric: &Metric| {
+            labels.iter().all(|(name, value)| metric.labels.get(name) == Some(value))
+        };
+        self.iter()
+            .find(|metric| metric.name == name && has_labels(metric))
+            .map(|metric| metric.value)
     }
 
     /// Returns all metrics.
@@ -148,5 +157,12 @@ impl<'a> IntoIterator for &'a Metrics {
 #[cfg(test)]
 pub(crate) fn of_topic(name: &'static str, kind: MetricKind, topic: &str, value: f64) -> Metric {
     let labels = MetricLabels::default().with("topic", topic);
-    Metric { group: "producer-topic-metrics", name: name.into(), help: "Help.", kind, labels, value }
+    Metric {
+        group: "producer-topic-metrics",
+        name: name.into(),
+        help: "Help.",
+        kind,
+        labels,
+        value,
+    }
 }

@@ -1,6 +1,7 @@
 //! The cost of a record in the producer, and of a batch: `cargo bench -p milena-protocol`.
 //!
-//! Runs each case many times and takes the shortest time. That is precise enough to see differences of 10 %.
+//! Runs each case many times and takes the shortest time. That is precise enough to see differences
+//! of 10 %.
 #![allow(clippy::print_stdout, clippy::unwrap_used, clippy::disallowed_methods)]
 
 use std::hint::black_box;
@@ -28,7 +29,10 @@ fn main() {
     read("read, 100 B values", &[]);
     read("read, 100 B values, two headers", &[header("trace", b"0123456789"), header("v", b"1")]);
     validate("validate, 100 B values", &[]);
-    validate("validate, 100 B values, two headers", &[header("trace", b"0123456789"), header("v", b"1")]);
+    validate(
+        "validate, 100 B values, two headers",
+        &[header("trace", b"0123456789"), header("v", b"1")],
+    );
     for (name, data) in [("json", json()), ("noise", noise())] {
         for codec in Compression::ALL.into_iter().skip(1) {
             codecs(name, codec, &data);
@@ -58,7 +62,8 @@ fn seal() {
     let builder = filled(&[]);
     let mut buffer = builder.clone().seal(Seal::default());
     let seconds = best(|| {
-        // `seal` reuses the buffer of the builder. Its main cost is the checksum, which is also computed when the batch is read.
+        // `seal` reuses the buffer of the builder. Its main cost is the checksum, which is also
+        // computed when the batch is read.
         let batch = RecordBatch::parse(&mut Bytes::from(std::mem::take(&mut buffer))).unwrap();
         batch.check_crc().unwrap();
         buffer = batch.into_bytes().into();
@@ -80,7 +85,8 @@ fn read(name: &str, headers: &[Header<'_>]) {
 
 /// The checks of a broker on each record of a producer.
 fn validate(name: &str, headers: &[Header<'_>]) {
-    let batch = RecordBatch::parse(&mut Bytes::from(filled(headers).seal(Seal::default()))).unwrap();
+    let batch =
+        RecordBatch::parse(&mut Bytes::from(filled(headers).seal(Seal::default()))).unwrap();
     let seconds = best(|| {
         black_box(batch.validate_records(usize::MAX).unwrap());
     });
@@ -163,6 +169,7 @@ fn best(mut work: impl FnMut()) -> f64 {
 }
 
 fn report(name: &str, seconds: f64, records: f64, bytes: f64) {
-    let each = if records > 1.0 { format!("{:.1} ns", seconds / records * 1e9) } else { String::new() };
+    let each =
+        if records > 1.0 { format!("{:.1} ns", seconds / records * 1e9) } else { String::new() };
     println!("{name:<44} {each:>12} {:>7.2} GB/s", bytes / seconds / 1e9);
 }

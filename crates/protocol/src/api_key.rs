@@ -23,12 +23,14 @@ impl ApiKey {
         self.facts().name
     }
 
-    /// All versions in the schemas. This crate can encode and decode them, if it has the messages of the API.
+    /// All versions in the schemas. This crate can encode and decode them, if it has the messages
+    /// of the API.
     pub fn valid_versions(self) -> VersionRange {
         self.facts().valid
     }
 
-    /// The stable versions, which a broker should advertise. The highest version can be unstable (`latestVersionUnstable` in its schema).
+    /// The stable versions, which a broker should advertise. The highest version can be unstable
+    /// (`latestVersionUnstable` in its schema).
     pub fn stable_versions(self) -> VersionRange {
         let ApiFacts { valid, latest_unstable, .. } = self.facts();
         VersionRange::new(valid.min, valid.max - i16::from(latest_unstable))
@@ -51,7 +53,8 @@ impl ApiKey {
 
     /// The header version of responses in this version.
     ///
-    /// It is always 0 for ApiVersions: a client must be able to decode this response before it knows the versions of the broker (KIP-511).
+    /// It is always 0 for ApiVersions: a client must be able to decode this response before it
+    /// knows the versions of the broker (KIP-511).
     pub fn response_header_version(self, version: i16) -> i16 {
         i16::from(self != Self::ApiVersions && self.is_flexible(version))
     }

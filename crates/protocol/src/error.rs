@@ -1,4 +1,5 @@
-//! The errors for messages: [`DecodeError`] for invalid received data, [`EncodeError`] for invalid messages of the caller.
+//! The errors for messages: [`DecodeError`] for invalid received data, [`EncodeError`] for invalid
+//! messages of the caller.
 
 use crate::version_range::VersionRange;
 
@@ -36,7 +37,8 @@ pub enum DecodeError {
         /// The number of bytes that were left.
         remaining: usize,
     },
-    /// More elements than the reader allows: see [`Decoder::limit_elements`](crate::Decoder::limit_elements).
+    /// More elements than the reader allows: see
+    /// [`Decoder::limit_elements`](crate::Decoder::limit_elements).
     #[error("{field}: {count} elements, but the limit allows only {left} more")]
     ElementLimit {
         /// The array that was being read.
@@ -52,7 +54,8 @@ pub enum DecodeError {
         /// The field that was being read.
         field: &'static str,
     },
-    /// A string with more than 32,767 bytes. Kafka has this limit although compact lengths could be larger.
+    /// A string with more than 32,767 bytes. Kafka has this limit although compact lengths could be
+    /// larger.
     #[error("{field}: string of {length} bytes, but the protocol allows only 32767")]
     StringTooLong {
         /// The field that was being read.
@@ -119,9 +122,11 @@ pub enum EncodeError {
         /// The supported versions.
         supported: VersionRange,
     },
-    /// The version does not have a field that is set. Without the field, the message would have another meaning.
+    /// The version does not have a field that is set. Without the field, the message would have
+    /// another meaning.
     #[error(
-        "{message}: {field} does not exist in version {version}: keep its default value, or use another version"
+        "{message}: {field} does not exist in version {version}: keep its default value, or use \
+         another version"
     )]
     UnsupportedField {
         /// The message.

@@ -4,7 +4,8 @@ use std::fmt;
 
 /// An error code of the protocol. It may be unknown to this version.
 ///
-/// Names, numbers and classes equal those of `org.apache.kafka.common.protocol.Errors` in Apache Kafka 4.4.0.
+/// Names, numbers and classes equal those of `org.apache.kafka.common.protocol.Errors` in Apache
+/// Kafka 4.4.0.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct ErrorCode(pub i16);
 
@@ -66,7 +67,8 @@ error_codes! {
     INVALID_TOPIC_EXCEPTION = 17, Fatal, "the topic's name is not valid, or the topic cannot be used in this way";
     RECORD_LIST_TOO_LARGE = 18, Fatal, "a record batch is larger than the broker accepts";
     NOT_ENOUGH_REPLICAS = 19, Retriable, "fewer replicas are in sync than min.insync.replicas requires; nothing was written";
-    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20, Retriable, "the records were written, but fewer replicas are in sync than min.insync.replicas requires";
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20, Retriable, "the records were written, but fewer replicas are in sync than min.insync.replicas \
+        requires";
     INVALID_REQUIRED_ACKS = 21, Fatal, "acks must be 0, 1 or -1";
     ILLEGAL_GENERATION = 22, Fatal, "the group has a newer generation";
     INCONSISTENT_GROUP_PROTOCOL = 23, Fatal, "the member has no protocol in common with the group";
@@ -201,13 +203,14 @@ impl ErrorCode {
         self.entry().map_or("the broker returned an unknown error code", |(_, _, message)| message)
     }
 
-    /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are not retriable, as in Kafka, which
-    /// treats them as `UNKNOWN_SERVER_ERROR`.
+    /// Whether the same request may succeed later (Kafka's `RetriableException`). Unknown codes are
+    /// not retriable, as in Kafka, which treats them as `UNKNOWN_SERVER_ERROR`.
     pub fn is_retriable(self) -> bool {
         self.entry().is_some_and(|(_, class, _)| class != Class::Fatal)
     }
 
-    /// Whether this is UNKNOWN_SERVER_ERROR, or a code that this version does not know. Kafka's client treats both alike.
+    /// Whether this is UNKNOWN_SERVER_ERROR, or a code that this version does not know. Kafka's
+    /// client treats both alike.
     pub fn is_unknown(self) -> bool {
         self == Self::UNKNOWN_SERVER_ERROR || self.entry().is_none()
     }
@@ -217,8 +220,8 @@ impl ErrorCode {
         self.entry().is_some_and(|(_, class, _)| class == Class::InvalidMetadata)
     }
 
-    /// Whether new metadata may help, because the request went to the wrong broker: [`is_invalid_metadata`](Self::is_invalid_metadata), or
-    /// the controller has changed.
+    /// Whether new metadata may help, because the request went to the wrong broker:
+    /// [`is_invalid_metadata`](Self::is_invalid_metadata), or the controller has changed.
     pub fn refreshes_metadata(self) -> bool {
         self.is_invalid_metadata()
             || self.entry().is_some_and(|(_, class, _)| class == Class::StaleController)
@@ -270,8 +273,8 @@ mod tests {
         };
         // From `Errors.forCode(code).exception() instanceof ...` of kafka-clients 4.4.0.
         let retriable = [
-            2, 3, 5, 6, 7, 9, 13, 14, 15, 16, 19, 20, 41, 51, 56, 70, 71, 72, 74, 75, 78, 80, 83, 84, 88, 89,
-            100, 103, 106, 122, 123, 133,
+            2, 3, 5, 6, 7, 9, 13, 14, 15, 16, 19, 20, 41, 51, 56, 70, 71, 72, 74, 75, 78, 80, 83,
+            84, 88, 89, 100, 103, 106, 122, 123, 133,
         ];
         let invalid_metadata = [3, 5, 6, 9, 13, 56, 72, 74, 80, 83, 84, 100, 103];
         assert_eq!(matching(ErrorCode::is_retriable), retriable);

@@ -74,7 +74,8 @@ pub fn encode_request<R: Request>(
     enc.i32(correlation_id);
     let header = R::API_KEY.request_header_version(version);
     if header >= 1 {
-        // Never a compact string, so that all brokers can decode the header of an ApiVersions request (KIP-511).
+        // Never a compact string, so that all brokers can decode the header of an ApiVersions
+        // request (KIP-511).
         enc.nullable_string(client_id, false, "RequestHeader.client_id")?;
     }
     if header >= 2 {
@@ -113,7 +114,8 @@ pub struct RequestHead {
     pub api_version: i16,
     /// The response has the same correlation id.
     pub correlation_id: i32,
-    /// The client id. It is `None` if the client sent null, or if the API or the version is unknown and the header cannot be decoded.
+    /// The client id. It is `None` if the client sent null, or if the API or the version is unknown
+    /// and the header cannot be decoded.
     pub client_id: Option<String>,
 }
 
@@ -131,12 +133,13 @@ impl RequestHead {
 
 /// Reads the header of a request. The decoder is then at the body.
 ///
-/// For an unknown API or version, only the first eight bytes are required. A broker answers an unknown version of ApiVersions with
-/// UNSUPPORTED_VERSION in version 0 (KIP-511), and needs the correlation id for that. Check [`RequestHead::supported`] before decoding the
-/// body.
+/// For an unknown API or version, only the first eight bytes are required. A broker answers an
+/// unknown version of ApiVersions with UNSUPPORTED_VERSION in version 0 (KIP-511), and needs the
+/// correlation id for that. Check [`RequestHead::supported`] before decoding the body.
 ///
 /// # Errors
-/// [`DecodeError`] if there are fewer than eight bytes, or if the API and version are known but the header is invalid.
+/// [`DecodeError`] if there are fewer than eight bytes, or if the API and version are known but the
+/// header is invalid.
 pub fn decode_request_head(dec: &mut Decoder) -> Result<RequestHead, DecodeError> {
     let mut head = RequestHead {
         api_key: dec.i16("RequestHeader.request_api_key")?,
@@ -161,11 +164,16 @@ fn decode_client_id(dec: &mut Decoder, header: i16) -> Result<Option<String>, De
     Ok(client_id)
 }
 
-/// Reads the header of a response to a request of `api` in `version`. Returns its correlation id. The decoder is then at the body.
+/// Reads the header of a response to a request of `api` in `version`. Returns its correlation id.
+/// The decoder is then at the body.
 ///
 /// # Errors
 /// [`DecodeError`] if the header is invalid.
-pub fn decode_response_header(dec: &mut Decoder, api: ApiKey, version: i16) -> Result<i32, DecodeError> {
+pub fn decode_response_header(
+    dec: &mut Decoder,
+    api: ApiKey,
+    version: i16,
+) -> Result<i32, DecodeError> {
     let correlation_id = dec.i32("ResponseHeader.correlation_id")?;
     if api.response_header_version(version) >= 1 {
         dec.skip_tagged_fields("ResponseHeader")?;
@@ -181,14 +189,17 @@ pub enum FrameError {
     #[error("frame with the negative length {0}: the peer does not use the Kafka protocol")]
     NegativeLength(i32),
     /// The length is greater than the reader's limit.
-    #[error("frame of {len} bytes, but the limit is {max}: increase the limit if frames can be so large")]
+    #[error(
+        "frame of {len} bytes, but the limit is {max}: increase the limit if frames can be so large"
+    )]
     TooLong {
         /// The received length in bytes.
         len: usize,
         /// The limit in bytes.
         max: usize,
     },
-    /// The length is greater than the reader's limit, and its four bytes look like the start of another protocol.
+    /// The length is greater than the reader's limit, and its four bytes look like the start of
+    /// another protocol.
     #[error("the peer does not use the Kafka protocol: {}", other_protocol(.0))]
     OtherProtocol([u8; LENGTH_PREFIX]),
 }
@@ -221,11 +232,11 @@ impl FrameReader {
         Self { max_frame }
     }
 
-    /// Removes the next frame from the start of `buffer`, and returns it without its length field. Returns `None` if the frame is not
-    /// complete yet.
+    /// Removes the next frame from the start of `buffer`, and returns it without its length field.
+    /// Returns `None` if the frame is not complete yet.
     ///
-    /// Then it also makes space for more data. The buffer never has more than twice the received data plus 8 KiB, because the length may be
-    /// wrong.
+    /// Then it also makes space for more data. The buffer never has more than twice the received
+    /// data plus 8 KiB, because the length may be wrong.
     ///
     /// # Errors
     /// [`FrameError`] if the length is negative or greater than the limit.

@@ -15,10 +15,11 @@ pub struct HostPort<'a> {
 }
 
 impl<'a> HostPort<'a> {
-    /// Parses `host:port`. Ignores the name of a listener before it, for example `PLAINTEXT://host:port`, like Kafka's clients.
+    /// Parses `host:port`. Ignores the name of a listener before it, for example
+    /// `PLAINTEXT://host:port`, like Kafka's clients.
     ///
-    /// Returns `None` for all other text, for port 0, and for an IPv6 address without brackets, because the end of the address would be
-    /// unclear in `::1:9092`.
+    /// Returns `None` for all other text, for port 0, and for an IPv6 address without brackets,
+    /// because the end of the address would be unclear in `::1:9092`.
     pub fn parse(text: &'a str) -> Option<Self> {
         let address = text.rsplit_once("://").map_or(text, |(_, address)| address);
         let (host, port) = address.rsplit_once(':')?;
@@ -37,7 +38,8 @@ impl fmt::Display for HostPort<'_> {
     }
 }
 
-/// The host in the form of Kafka's messages: a host name or an IP address. The brackets of `[::1]` are removed.
+/// The host in the form of Kafka's messages: a host name or an IP address. The brackets of `[::1]`
+/// are removed.
 ///
 /// Returns `None` for invalid hosts such as `name:9092`.
 pub fn bare_host(text: &str) -> Option<&str> {

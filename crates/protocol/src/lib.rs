@@ -1,13 +1,16 @@
 //! The wire protocol of Apache Kafka: messages, record batches and frames.
 //!
-//! * [`messages`] has one struct per request and response. They are generated from the schemas in Kafka's client jar. All valid versions
-//!   can be encoded and decoded.
-//! * [`frame`] encodes a header and a body as a frame with a length, and splits a byte stream into frames.
+//! * [`messages`] has one struct per request and response. They are generated from the schemas in
+//!   Kafka's client jar. All valid versions can be encoded and decoded.
+//! * [`frame`] encodes a header and a body as a frame with a length, and splits a byte stream into
+//!   frames.
 //! * [`wire`] has the [`Encoder`] and the [`Decoder`]. Neither copies large byte fields.
-//! * [`ErrorCode`], [`ApiKey`], [`Uuid`], [`VersionRange`] and [`HostPort`] are basic types of the protocol.
+//! * [`ErrorCode`], [`ApiKey`], [`Uuid`], [`VersionRange`] and [`HostPort`] are basic types of the
+//!   protocol.
 //!
-//! The decoder does not trust received data. It compares all lengths and counts with the available bytes before it allocates memory.
-//! Invalid data causes a [`DecodeError`] with the name of the field.
+//! The decoder does not trust received data. It compares all lengths and counts with the available
+//! bytes before it allocates memory. Invalid data causes a [`DecodeError`] with the name of the
+//! field.
 //!
 //! ```
 //! use bytes::BytesMut;
@@ -48,8 +51,8 @@ pub use api_key::ApiKey;
 pub use error::{DecodeError, EncodeError};
 pub use error_code::ErrorCode;
 pub use frame::{
-    Frame, FrameError, FrameReader, RequestHead, decode_request_head, decode_response_header, encode_request,
-    encode_response,
+    Frame, FrameError, FrameReader, RequestHead, decode_request_head, decode_response_header,
+    encode_request, encode_response,
 };
 pub use host_port::HostPort;
 pub use message::{Message, RecordKey, Request, VersionRange};

@@ -15,10 +15,12 @@ pub trait Message: Default + Clone + PartialEq + fmt::Debug + Send + Sync + 'sta
     /// Appends the message to `enc`, without a header.
     ///
     /// # Errors
-    /// [`EncodeError`] if the version is unknown, if a field is set that this version does not have, or if a field is too long.
+    /// [`EncodeError`] if the version is unknown, if a field is set that this version does not
+    /// have, or if a field is too long.
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError>;
 
-    /// Reads the message from `dec`. Bytes after the message stay in `dec` (see [`Decoder::expect_empty`]).
+    /// Reads the message from `dec`. Bytes after the message stay in `dec` (see
+    /// [`Decoder::expect_empty`]).
     ///
     /// # Errors
     /// [`DecodeError`] if the version is unknown or the bytes are invalid.
@@ -33,8 +35,8 @@ pub trait Request: Message {
     type Response: Message;
 }
 
-/// The key of a record with state of a coordinator. In the log, the record type precedes the key as an `int16`, and the version precedes the
-/// value.
+/// The key of a record with state of a coordinator. In the log, the record type precedes the key as
+/// an `int16`, and the version precedes the value.
 pub trait RecordKey: Message {
     /// Kafka: `CoordinatorRecordType`.
     const RECORD_TYPE: i16;
@@ -43,14 +45,22 @@ pub trait RecordKey: Message {
 }
 
 impl VersionRange {
-    pub(crate) fn check_encode(self, message: &'static str, version: i16) -> Result<(), EncodeError> {
+    pub(crate) fn check_encode(
+        self,
+        message: &'static str,
+        version: i16,
+    ) -> Result<(), EncodeError> {
         if self.contains(version) {
             return Ok(());
         }
         Err(EncodeError::UnsupportedVersion { message, version, supported: self })
     }
 
-    pub(crate) fn check_decode(self, message: &'static str, version: i16) -> Result<(), DecodeError> {
+    pub(crate) fn check_decode(
+        self,
+        message: &'static str,
+        version: i16,
+    ) -> Result<(), DecodeError> {
         if self.contains(version) {
             return Ok(());
         }

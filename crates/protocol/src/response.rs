@@ -16,7 +16,8 @@ pub trait Response {
     fn for_each_error_code(&self, visit: &mut dyn FnMut(ErrorCode));
 }
 
-/// Implements [`Response`] from the paths to its fields. All parts of a path but the last are lists.
+/// Implements [`Response`] from the paths to its fields. All parts of a path but the last are
+/// lists.
 macro_rules! responses {
     ($($response:ident {
         $(throttle: $throttle:ident;)?

@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 /// The 128-bit id of a topic (KIP-516), a log directory or a member.
 ///
-/// The text format is URL-safe base64 without padding: 22 characters, like `org.apache.kafka.common.Uuid`.
+/// The text format is URL-safe base64 without padding: 22 characters, like
+/// `org.apache.kafka.common.Uuid`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct Uuid(pub [u8; 16]);
 
@@ -61,7 +62,8 @@ impl FromStr for Uuid {
         let mut value = 0u128;
         for (index, byte) in text.bytes().enumerate() {
             let bits = ALPHABET.iter().position(|&b| b == byte).ok_or_else(invalid)? as u128;
-            // The last character has only two bits of the id. Kafka's decoder ignores its other bits too.
+            // The last character has only two bits of the id. Kafka's decoder ignores its other
+            // bits too.
             value = if index + 1 == TEXT_LEN { value << 2 | bits >> 4 } else { value << 6 | bits };
         }
         Ok(Self(value.to_be_bytes()))

@@ -30,7 +30,8 @@ impl VersionRange {
         self.min > self.max
     }
 
-    /// The versions in both ranges, for example those that a client and a broker have in common (KIP-35). `None` if there are none.
+    /// The versions in both ranges, for example those that a client and a broker have in common
+    /// (KIP-35). `None` if there are none.
     pub fn intersect(self, other: Self) -> Option<Self> {
         let both = Self { min: self.min.max(other.min), max: self.max.min(other.max) };
         (!both.is_empty()).then_some(both)
@@ -59,6 +60,9 @@ mod tests {
         assert_eq!(ours.intersect(VersionRange::new(0, 2)), None);
         assert_eq!(ours.intersect(VersionRange::EMPTY), None);
         assert!(ours.contains(3) && ours.contains(13) && !ours.contains(2) && !ours.contains(14));
-        assert_eq!(format!("{ours} {} {}", VersionRange::new(1, 1), VersionRange::EMPTY), "3-13 1 none");
+        assert_eq!(
+            format!("{ours} {} {}", VersionRange::new(1, 1), VersionRange::EMPTY),
+            "3-13 1 none"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! The thread for the timers and tasks of all clients. So the clients work with any async runtime, and without one.
+//! The thread for the timers and tasks of all clients. So the clients work with any async runtime,
+//! and without one.
 
 use std::ffi::c_int;
 use std::sync::Once;
@@ -32,9 +33,10 @@ impl LazyRuntime {
         match &mut *self.handle.lock() {
             // The child of a fork needs its own thread.
             Some((handle, process)) if !process.is_forked() => Ok(handle.clone()),
-            empty => {
-                Ok(empty.insert((self.start().map_err(KafkaError::creation)?, Process::default())).0.clone())
-            }
+            empty => Ok(empty
+                .insert((self.start().map_err(KafkaError::creation)?, Process::default()))
+                .0
+                .clone()),
         }
     }
 
@@ -50,7 +52,8 @@ impl LazyRuntime {
 
 /// Delays the exit of the process while it exists, for at most [`CLOSE_TIMEOUT`].
 ///
-/// An async `main` drops its consumer just before the exit. The drop does not wait, so the last commit would be lost.
+/// An async `main` drops its consumer just before the exit. The drop does not wait, so the last
+/// commit would be lost.
 pub(crate) struct ExitDelay(());
 
 static EXIT_DELAYS: AtomicUsize = AtomicUsize::new(0);

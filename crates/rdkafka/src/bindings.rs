@@ -5,8 +5,8 @@
 use std::ffi::{CString, c_char};
 
 pub use crate::types::{
-    RDKafka as rd_kafka_t, RDKafkaConfRes as rd_kafka_conf_res_t, RDKafkaRespErr as rd_kafka_resp_err_t,
-    RDKafkaType as rd_kafka_type_t,
+    RDKafka as rd_kafka_t, RDKafkaConfRes as rd_kafka_conf_res_t,
+    RDKafkaRespErr as rd_kafka_resp_err_t, RDKafkaType as rd_kafka_type_t,
 };
 use crate::util::cstr_to_owned;
 

@@ -12,7 +12,8 @@ use crate::statistics::Statistics;
 
 /// The callbacks that all clients have.
 pub trait ClientContext: Send + Sync {
-    /// Whether the client gets its tokens from [`generate_oauth_token`](Self::generate_oauth_token).
+    /// Whether the client gets its tokens from
+    /// [`generate_oauth_token`](Self::generate_oauth_token).
     const ENABLE_REFRESH_OAUTH_TOKEN: bool = false;
 
     /// Receives a line of the client's log. By default, logs it with the target `librdkafka`.

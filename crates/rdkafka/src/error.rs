@@ -1,4 +1,5 @@
-//! The errors. Most have only a code, so the client also writes their reason to [`ClientContext::log`](crate::ClientContext::log).
+//! The errors. Most have only a code, so the client also writes their reason to
+//! [`ClientContext::log`](crate::ClientContext::log).
 
 use std::ffi::NulError;
 use std::fmt;
@@ -54,7 +55,10 @@ impl RDKafkaError {
     }
 
     pub(crate) fn timed_out(waited_for: &str) -> Self {
-        Self::new(RDKafkaErrorCode::OperationTimedOut, format!("timed out waiting for {waited_for}"))
+        Self::new(
+            RDKafkaErrorCode::OperationTimedOut,
+            format!("timed out waiting for {waited_for}"),
+        )
     }
 
     /// Returns the code.
@@ -100,7 +104,8 @@ impl From<milena::Error> for RDKafkaError {
     }
 }
 
-/// Renames the trust stores that Milena's errors recommend, because this package refuses Java's names for them.
+/// Renames the trust stores that Milena's errors recommend, because this package refuses Java's
+/// names for them.
 fn with_librdkafka_names(reason: &str) -> String {
     reason
         .replace("the option ssl.truststore.location in sasl.jaas.config", "https.ca.location")
@@ -112,7 +117,9 @@ pub(crate) fn code_of(error: &milena::Error) -> RDKafkaErrorCode {
     use RDKafkaErrorCode as Code;
     match (error.kind(), error.code()) {
         (ErrorKind::NotAuthenticated, _) => Code::Authentication,
-        (ErrorKind::Fenced, code) if code != Some(milena::ErrorCode::FENCED_INSTANCE_ID) => Code::Fenced,
+        (ErrorKind::Fenced, code) if code != Some(milena::ErrorCode::FENCED_INSTANCE_ID) => {
+            Code::Fenced
+        }
         (_, Some(code)) => RDKafkaRespErr::of(code.0).into(),
         (ErrorKind::Config, _) => Code::InvalidArgument,
         (ErrorKind::System, _) => Code::CriticalSystemResource,
@@ -133,7 +140,8 @@ pub(crate) fn code_of(error: &milena::Error) -> RDKafkaErrorCode {
     }
 }
 
-/// The operation that has failed. The texts start like those of rdkafka, because programs and alerts match them.
+/// The operation that has failed. The texts start like those of rdkafka, because programs and
+/// alerts match them.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "each variant has its text")]

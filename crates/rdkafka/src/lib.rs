@@ -1,8 +1,10 @@
 //! The API of the `rdkafka` crate on Milena, with librdkafka's properties and defaults.
 //!
-//! Programs do not depend on this crate. They patch `rdkafka` with a package of the folder `patch/`: see docs/from-rdkafka.md.
+//! Programs do not depend on this crate. They patch `rdkafka` with a package of the folder
+//! `patch/`: see docs/from-rdkafka.md.
 //!
-//! Each client wraps a client of Milena. Callbacks run in the program's polls. One thread runs the timers of all clients.
+//! Each client wraps a client of Milena. Callbacks run in the program's polls. One thread runs the
+//! timers of all clients.
 
 #![allow(
     clippy::result_large_err,

@@ -2,7 +2,9 @@
 
 use milena::ErrorCode;
 use milena_protocol::messages::MetadataResponse;
-use milena_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponsePartition};
+use milena_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition,
+};
 
 use crate::enums::RDKafkaRespErr;
 
@@ -99,12 +101,20 @@ impl Metadata {
         let topics = response.topics.into_iter().map(|mut topic| {
             topic.partitions.sort_by_key(|partition| partition.partition_index);
             let partitions = topic.partitions.into_iter().map(MetadataPartition).collect();
-            MetadataTopic { name: topic.name.unwrap_or_default(), partitions, code: topic.error_code }
+            MetadataTopic {
+                name: topic.name.unwrap_or_default(),
+                partitions,
+                code: topic.error_code,
+            }
         });
-        Self { brokers: response.brokers.into_iter().map(MetadataBroker).collect(), topics: topics.collect() }
+        Self {
+            brokers: response.brokers.into_iter().map(MetadataBroker).collect(),
+            topics: topics.collect(),
+        }
     }
 
-    /// Returns −1, the id of a bootstrap address. The client does not record which broker has answered.
+    /// Returns −1, the id of a bootstrap address. The client does not record which broker has
+    /// answered.
     pub fn orig_broker_id(&self) -> i32 {
         -1
     }

@@ -62,7 +62,8 @@ impl MockMetadata {
             }
             for partition in &mut topic.partitions {
                 if self.leaderless.contains(&TopicPartition::new(name, partition.partition_index)) {
-                    (partition.error_code, partition.leader_id) = (ErrorCode::LEADER_NOT_AVAILABLE, -1);
+                    (partition.error_code, partition.leader_id) =
+                        (ErrorCode::LEADER_NOT_AVAILABLE, -1);
                 }
             }
         }
@@ -110,7 +111,8 @@ impl MockBrokers {
         let mut metadata = self.metadata.lock();
         change(&mut metadata);
         let changed = metadata.clone();
-        let action = InterceptAction::change::<MetadataRequest>(move |response| changed.apply(response));
+        let action =
+            InterceptAction::change::<MetadataRequest>(move |response| changed.apply(response));
         self.replace_fault(MockFault::Metadata, |cluster| {
             cluster.intercept(Intercept::on(ApiKey::Metadata), action)
         })
@@ -118,7 +120,9 @@ impl MockBrokers {
 
     fn call<T>(&self, call: impl AsyncFnOnce(Admin) -> milena::Result<T>) -> KafkaResult<T> {
         let result = block_on(None, async { call(Admin::new(self.cluster.bootstrap())?).await });
-        result.ok_or(KafkaError::Canceled)?.map_err(|error| KafkaError::MockCluster(code_of(&error)))
+        result
+            .ok_or(KafkaError::Canceled)?
+            .map_err(|error| KafkaError::MockCluster(code_of(&error)))
     }
 
     fn leader_of(&self, name: &TopicPartition) -> KafkaResult<i32> {
@@ -130,8 +134,11 @@ impl MockBrokers {
     /// Makes these brokers the first replicas of a partition, and waits until they are in sync.
     fn add_replicas(&self, name: &TopicPartition, first: &[i32]) -> KafkaResult<()> {
         let isr = || self.cluster.isr(&name.topic, name.partition);
-        let replicas =
-            first.iter().copied().chain(isr().into_iter().filter(|id| !first.contains(id))).collect();
+        let replicas = first
+            .iter()
+            .copied()
+            .chain(isr().into_iter().filter(|id| !first.contains(id)))
+            .collect();
         self.call(async |admin| {
             admin.alter_partition_reassignments([(name.clone(), Some(replicas))]).await?.one()
         })?;
@@ -143,8 +150,13 @@ impl MockBrokers {
 
     fn move_leader(&self, name: &TopicPartition, leader: i32) -> KafkaResult<()> {
         self.add_replicas(name, &[leader])?;
-        self.call(async |admin| admin.elect_leaders(ElectionType::Preferred, [name.clone()]).await?.one())?;
-        run(&self.runtime, self.cluster.wait("the new leader", |_| self.leader_of(name) == Ok(leader)))
+        self.call(async |admin| {
+            admin.elect_leaders(ElectionType::Preferred, [name.clone()]).await?.one()
+        })?;
+        run(
+            &self.runtime,
+            self.cluster.wait("the new leader", |_| self.leader_of(name) == Ok(leader)),
+        )
     }
 
     fn replace_fault(
@@ -172,7 +184,8 @@ fn run<T>(runtime: &Handle, call: impl Future<Output = Result<T, ClusterError>>)
     })
 }
 
-/// A cluster for tests. It creates unknown topics with four partitions, and ends when it is dropped.
+/// A cluster for tests. It creates unknown topics with four partitions, and ends when it is
+/// dropped.
 pub struct MockCluster<'c, C: ClientContext>(Arc<MockBrokers>, PhantomData<&'c C>);
 
 impl MockCluster<'static, DefaultProducerContext> {
@@ -203,18 +216,25 @@ impl<C: ClientContext> MockCluster<'_, C> {
         run(&self.0.runtime, self.0.cluster.create_topic(topic, partition_count, factor))
     }
 
-    /// Answers the next requests of clients with these errors, one each. `RD_KAFKA_RESP_ERR__TRANSPORT` closes the connection.
+    /// Answers the next requests of clients with these errors, one each.
+    /// `RD_KAFKA_RESP_ERR__TRANSPORT` closes the connection.
     pub fn request_errors(&self, api: RDKafkaApiKey, errors: &[RDKafkaRespErr]) {
         let guards = errors.iter().filter_map(|error| {
             let action = match error {
-                RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR => InterceptAction::delay(Duration::ZERO),
+                RDKafkaRespErr::RD_KAFKA_RESP_ERR_NO_ERROR => {
+                    InterceptAction::delay(Duration::ZERO)
+                }
                 RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT => InterceptAction::disconnect(),
                 _ => InterceptAction::error(ErrorCode(*error as i16)),
             };
-            self.0.cluster.intercept(Intercept::on(ApiKey::from_i16(api.into())?).times(1), action).ok()
+            self.0
+                .cluster
+                .intercept(Intercept::on(ApiKey::from_i16(api.into())?).times(1), action)
+                .ok()
         });
         self.0.faults.lock().entry(MockFault::Requests(api.into())).or_default().extend(guards);
-        // Only the oldest matching intercept applies. Reinstall the one that rewrites all metadata, so that it does not hide the new ones.
+        // Only the oldest matching intercept applies. Reinstall the one that rewrites all metadata,
+        // so that it does not hide the new ones.
         _ = self.0.change_metadata(|_| ());
     }
 
@@ -230,8 +250,14 @@ impl<C: ClientContext> MockCluster<'_, C> {
         })
     }
 
-    /// Sets the versions of an API that new connections are offered. Without a maximum, the API is not offered.
-    pub fn apiversion(&self, api: RDKafkaApiKey, min: Option<i16>, max: Option<i16>) -> KafkaResult<()> {
+    /// Sets the versions of an API that new connections are offered. Without a maximum, the API is
+    /// not offered.
+    pub fn apiversion(
+        &self,
+        api: RDKafkaApiKey,
+        min: Option<i16>,
+        max: Option<i16>,
+    ) -> KafkaResult<()> {
         self.0.versions.lock().insert(api.into(), (min.unwrap_or(0), max.unwrap_or(-1)));
         let versions = self.0.versions.lock().clone();
         let action = InterceptAction::change::<ApiVersionsRequest>(move |response| {
@@ -248,13 +274,20 @@ impl<C: ClientContext> MockCluster<'_, C> {
     }
 
     /// Moves the leadership of a partition to a broker. With None, clients find no leader.
-    pub fn partition_leader(&self, topic: &str, partition: i32, broker: Option<i32>) -> KafkaResult<()> {
+    pub fn partition_leader(
+        &self,
+        topic: &str,
+        partition: i32,
+        broker: Option<i32>,
+    ) -> KafkaResult<()> {
         let name = TopicPartition::new(topic, partition);
         match broker {
             Some(leader) => self.0.move_leader(&name, leader)?,
             None => _ = self.0.leader_of(&name)?,
         }
-        self.0.cluster.mock_partition(topic, partition, |mocked| mocked.is_leaderless = broker.is_none());
+        self.0
+            .cluster
+            .mock_partition(topic, partition, |mocked| mocked.is_leaderless = broker.is_none());
         self.0.change_metadata(|metadata| {
             if broker.is_none() {
                 metadata.leaderless.insert(name);
@@ -275,16 +308,16 @@ impl<C: ClientContext> MockCluster<'_, C> {
 
     /// Starts a broker again, or all for the id −1.
     pub fn broker_up(&self, broker: i32) -> KafkaResult<()> {
-        let mut down = self.0.select(broker).into_iter().filter(|id| !self.0.cluster.running().contains(id));
+        let mut down =
+            self.0.select(broker).into_iter().filter(|id| !self.0.cluster.running().contains(id));
         down.try_for_each(|id| run(&self.0.runtime, self.0.cluster.restart(id)))
     }
 
     /// Delays the traffic of a broker, or of all for the id −1.
     pub fn broker_round_trip_time(&self, broker: i32, delay: Duration) -> KafkaResult<()> {
-        self.0
-            .select(broker)
-            .into_iter()
-            .try_for_each(|id| self.0.replace_fault(MockFault::Delay(id), |cluster| cluster.delay(id, delay)))
+        self.0.select(broker).into_iter().try_for_each(|id| {
+            self.0.replace_fault(MockFault::Delay(id), |cluster| cluster.delay(id, delay))
+        })
     }
 
     /// Sends the consumers of a partition to a broker, which gets a replica. The id −1 ends that.
@@ -298,7 +331,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
         Ok(())
     }
 
-    /// Limits the offsets that consumers get from the follower of a partition. None removes a limit.
+    /// Limits the offsets that consumers get from the follower of a partition. None removes a
+    /// limit.
     pub fn follower_watermarks(
         &self,
         topic: &str,
@@ -308,7 +342,8 @@ impl<C: ClientContext> MockCluster<'_, C> {
     ) -> KafkaResult<()> {
         self.0.leader_of(&TopicPartition::new(topic, partition))?;
         self.0.cluster.mock_partition(topic, partition, |mocked| {
-            (mocked.follower_start, mocked.follower_end) = (low, high.filter(|offset| *offset >= 0));
+            (mocked.follower_start, mocked.follower_end) =
+                (low, high.filter(|offset| *offset >= 0));
         });
         Ok(())
     }
@@ -322,22 +357,28 @@ impl<C: ClientContext> MockCluster<'_, C> {
         self.0.change_metadata(|metadata| metadata.racks.extend(racks))
     }
 
-    /// Moves a coordinator to a broker, together with all ids in the same partition of the internal topic.
+    /// Moves a coordinator to a broker, together with all ids in the same partition of the internal
+    /// topic.
     pub fn coordinator(&self, coordinator: MockCoordinator, broker: i32) -> KafkaResult<()> {
         let (topic, coordinator_type, id) = match coordinator {
             MockCoordinator::Group(id) => ("__consumer_offsets", CoordinatorType::Group, id),
-            MockCoordinator::Transaction(id) => ("__transaction_state", CoordinatorType::Transaction, id),
+            MockCoordinator::Transaction(id) => {
+                ("__transaction_state", CoordinatorType::Transaction, id)
+            }
         };
         // Kafka chooses the partition with Java's `String.hashCode`.
-        let hash =
-            id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+        let hash = id
+            .encode_utf16()
+            .fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
         // Looking up a coordinator makes the cluster create the internal topic.
         let target = Target::Coordinator(CoordinatorKey { coordinator_type, id: id.into() });
         let metadata = self.0.call(async |admin| {
             admin.send_request(target, metadata_request(Some(vec![topic.to_owned()]))).await
         })?;
         let count = metadata.topics.first().map_or(0, |topic| topic.partitions.len()).max(1);
-        self.0
-            .move_leader(&TopicPartition::new(topic, hash.checked_abs().unwrap_or(0) % count as i32), broker)
+        self.0.move_leader(
+            &TopicPartition::new(topic, hash.checked_abs().unwrap_or(0) % count as i32),
+            broker,
+        )
     }
 }

@@ -15,8 +15,8 @@ const DUPLICATE_SEARCH: usize = 64;
 /// How long more than [`DUPLICATE_SEARCH`] waiters are kept without a notification.
 const CROWDED_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list is woken from time to time, and only
-/// the tasks that still wait come back (behaviour rdkafka_33).
+/// A cancelled wait leaves its waker here, and a waker keeps the memory of its task. So a long list
+/// is woken from time to time, and only the tasks that still wait come back (behaviour rdkafka_33).
 #[derive(Default)]
 struct Waiters {
     wakers: Vec<Waker>,
@@ -26,7 +26,8 @@ struct Waiters {
 impl Waiters {
     /// Adds a waker. Returns the removed ones, which the caller must wake.
     fn add(&mut self, waker: &Waker, clock: impl FnOnce() -> Instant) -> Vec<Waker> {
-        // Search only the most recent wakers, because searching all would be slow. A missed duplicate just wakes a task twice.
+        // Search only the most recent wakers, because searching all would be slow. A missed
+        // duplicate just wakes a task twice.
         if self.wakers.iter().rev().take(DUPLICATE_SEARCH).any(|known| known.will_wake(waker)) {
             return Vec::new();
         }
@@ -85,7 +86,11 @@ impl Notifier {
     }
 
     /// Returns the result of `attempt`, or wakes the task after the next notification.
-    pub(crate) fn poll<T>(&self, cx: &Context<'_>, mut attempt: impl FnMut() -> Option<T>) -> Poll<T> {
+    pub(crate) fn poll<T>(
+        &self,
+        cx: &Context<'_>,
+        mut attempt: impl FnMut() -> Option<T>,
+    ) -> Poll<T> {
         let result = attempt().or_else(|| {
             self.register(cx);
             attempt()
@@ -93,7 +98,8 @@ impl Notifier {
         result.map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Repeats `attempt` after each notification, until it has a result or the deadline has passed. Blocks.
+    /// Repeats `attempt` after each notification, until it has a result or the deadline has passed.
+    /// Blocks.
     pub(crate) fn wait<T>(
         &self,
         deadline: Option<Instant>,
@@ -111,8 +117,8 @@ impl Wake for Notifier {
 
 struct ThreadWaker {
     thread: Thread,
-    /// The number of wake-ups. A callback can block inside another wait and consume that wait's `unpark`, so the outer wait checks this
-    /// count.
+    /// The number of wake-ups. A callback can block inside another wait and consume that wait's
+    /// `unpark`, so the outer wait checks this count.
     wakes: AtomicU64,
 }
 
@@ -134,7 +140,8 @@ pub(crate) fn block_on<F: Future>(deadline: Option<Instant>, future: F) -> Optio
     thread_local!(static WAKER: Arc<ThreadWaker> = ThreadWaker::new());
     let thread = WAKER.try_with(Arc::clone).unwrap_or_else(|_| ThreadWaker::new());
     let waker = Waker::from(Arc::clone(&thread));
-    // Turn off tokio's cooperative scheduling. The calling task may have used up its budget, and tokio cannot renew it while this blocks.
+    // Turn off tokio's cooperative scheduling. The calling task may have used up its budget, and
+    // tokio cannot renew it while this blocks.
     let mut future = pin!(tokio::task::unconstrained(future));
     loop {
         let wakes = thread.wakes.load(Ordering::SeqCst);

@@ -1,5 +1,5 @@
-//! The modules that differ in earlier versions of rdkafka. They are not selected by Cargo features, because one program may use several
-//! versions at once.
+//! The modules that differ in earlier versions of rdkafka. They are not selected by Cargo features,
+//! because one program may use several versions at once.
 
 /// Before 0.39, `config_map` returns another type.
 pub mod config {
@@ -91,7 +91,10 @@ pub mod producer {
         pub type DeliveryFuture = DeliveryFutureOf<(i32, i64)>;
 
         /// A producer that returns a future for each record.
-        pub type FutureProducer<C = DefaultClientContext, R = DefaultRuntime, Part = NoCustomPartitioner> =
-            FutureProducerOf<(i32, i64), C, R, Part>;
+        pub type FutureProducer<
+            C = DefaultClientContext,
+            R = DefaultRuntime,
+            Part = NoCustomPartitioner,
+        > = FutureProducerOf<(i32, i64), C, R, Part>;
     }
 }

@@ -1,6 +1,7 @@
 //! The statistics that a context gets every statistics.interval.ms.
 //!
-//! Durations are in microseconds, and ages of metadata and rebalances in milliseconds. Values that Milena does not measure are 0.
+//! Durations are in microseconds, and ages of metadata and rebalances in milliseconds. Values that
+//! Milena does not measure are 0.
 
 #![allow(missing_docs, reason = "the fields are the keys of librdkafka's JSON format")]
 

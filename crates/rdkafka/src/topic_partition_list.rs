@@ -13,8 +13,12 @@ use crate::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 
 /// librdkafka's number for an unknown offset.
 pub(crate) const NO_OFFSET: i64 = -1001;
-const NAMED_OFFSETS: [(i64, Offset); 4] =
-    [(-1, Offset::End), (-2, Offset::Beginning), (-1000, Offset::Stored), (NO_OFFSET, Offset::Invalid)];
+const NAMED_OFFSETS: [(i64, Offset); 4] = [
+    (-1, Offset::End),
+    (-2, Offset::Beginning),
+    (-1000, Offset::Stored),
+    (NO_OFFSET, Offset::Invalid),
+];
 
 /// Numbers below this one count back from the end of the log.
 const TAIL: i64 = -2000;
@@ -128,7 +132,8 @@ impl<'a> TopicPartitionListElem<'a> {
 
 impl PartialEq for TopicPartitionListElem<'_> {
     fn eq(&self, other: &Self) -> bool {
-        (self.partition, self.offset(), &self.metadata) == (other.partition, other.offset(), &other.metadata)
+        (self.partition, self.offset(), &self.metadata)
+            == (other.partition, other.offset(), &other.metadata)
     }
 }
 
@@ -143,7 +148,9 @@ impl fmt::Debug for TopicPartitionListElem<'_> {
         ];
         fields
             .iter()
-            .fold(&mut f.debug_struct("TopicPartitionListElem"), |out, (name, value)| out.field(name, value))
+            .fold(&mut f.debug_struct("TopicPartitionListElem"), |out, (name, value)| {
+                out.field(name, value)
+            })
             .finish()
     }
 }
@@ -190,7 +197,11 @@ impl TopicPartitionList {
     }
 
     /// Adds a partition without an offset.
-    pub fn add_partition<'a>(&'a mut self, topic: &str, partition: i32) -> TopicPartitionListElem<'a> {
+    pub fn add_partition<'a>(
+        &'a mut self,
+        topic: &str,
+        partition: i32,
+    ) -> TopicPartitionListElem<'a> {
         self.entries.push(entry((TopicPartition::new(topic, partition), Offset::Invalid)));
         TopicPartitionListElem::new(&self.entries[self.entries.len() - 1])
     }
@@ -203,19 +214,33 @@ impl TopicPartitionList {
     }
 
     /// Sets the offset of a partition. Fails if it is negative, or if the list lacks the partition.
-    pub fn set_partition_offset(&mut self, topic: &str, partition: i32, offset: Offset) -> KafkaResult<()> {
+    pub fn set_partition_offset(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        offset: Offset,
+    ) -> KafkaResult<()> {
         self.find_partition(topic, partition)
             .ok_or(KafkaError::SetPartitionOffset(RDKafkaErrorCode::UnknownPartition))?
             .set_offset(offset)
     }
 
     /// Adds a partition with an offset. Fails if it is negative.
-    pub fn add_partition_offset(&mut self, topic: &str, partition: i32, offset: Offset) -> KafkaResult<()> {
+    pub fn add_partition_offset(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        offset: Offset,
+    ) -> KafkaResult<()> {
         self.add_partition(topic, partition).set_offset(offset)
     }
 
     /// Returns the first element for a partition.
-    pub fn find_partition(&self, topic: &str, partition: i32) -> Option<TopicPartitionListElem<'_>> {
+    pub fn find_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+    ) -> Option<TopicPartitionListElem<'_>> {
         self.entries
             .iter()
             .find(|(known, _)| known.partition == partition && *known.topic == *topic)
@@ -320,7 +345,11 @@ impl FromIterator<(String, i32, Offset)> for TopicPartitionList {
 
 impl FromIterator<((String, i32), Offset)> for TopicPartitionList {
     fn from_iter<I: IntoIterator<Item = ((String, i32), Offset)>>(offsets: I) -> Self {
-        Self::of(offsets.into_iter().map(|((topic, id), offset)| (TopicPartition::new(topic, id), offset)))
+        Self::of(
+            offsets
+                .into_iter()
+                .map(|((topic, id), offset)| (TopicPartition::new(topic, id), offset)),
+        )
     }
 }
 

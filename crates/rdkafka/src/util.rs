@@ -82,7 +82,8 @@ pub unsafe fn cstr_to_owned(text: *const c_char) -> String {
     String::from_utf8_lossy(unsafe { CStr::from_ptr(text) }.to_bytes()).into()
 }
 
-/// A value that accompanies a record to its delivery callback. The producer stores it as one pointer.
+/// A value that accompanies a record to its delivery callback. The producer stores it as one
+/// pointer.
 pub trait IntoOpaque: Send + Sync + Sized {
     /// Converts the value.
     fn into_ptr(self) -> *mut c_void;
@@ -171,7 +172,9 @@ impl AsyncRuntime for NaiveRuntime {
 
     fn delay_for(duration: Duration) -> Self::Delay {
         let (mut running, ended) = oneshot::channel::<()>();
-        thread::spawn(move || block_on(Timeout::After(duration).deadline(), running.cancellation()));
+        thread::spawn(move || {
+            block_on(Timeout::After(duration).deadline(), running.cancellation())
+        });
         Box::pin(async { _ = ended.await })
     }
 }

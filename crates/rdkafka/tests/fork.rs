@@ -1,4 +1,5 @@
-//! Clients in the child of a `fork`. The only test in this process, because the child has copies of all locks and sockets.
+//! Clients in the child of a `fork`. The only test in this process, because the child has copies of
+//! all locks and sockets.
 
 #![cfg(unix)]
 #![allow(unsafe_code, reason = "the standard library cannot fork")]
@@ -23,9 +24,11 @@ unsafe extern "C" {
     safe fn _exit(status: c_int) -> !;
 }
 
-/// Runs `test` in a child process, which is killed if it hangs. The parent then drops `test` with its clients.
+/// Runs `test` in a child process, which is killed if it hangs. The parent then drops `test` with
+/// its clients.
 fn in_child(test: impl FnOnce()) {
-    // SAFETY: the child runs only `test`, and ends without the destructors of the parent's other objects.
+    // SAFETY: the child runs only `test`, and ends without the destructors of the parent's other
+    // objects.
     let child = unsafe { fork() };
     if child == 0 {
         alarm(20);
@@ -60,7 +63,10 @@ fn connections_61_drop_in_fails_after_a_fork() -> Result<(), KafkaError> {
         producer.poll(Timeout::Never);
         assert!(producer.client().fetch_metadata(None, Timeout::Never).is_err());
         assert!(consumer.subscribe(&["t"]).is_err());
-        assert!(matches!(consumer.poll(Timeout::Never), Some(Err(KafkaError::MessageConsumptionFatal(_)))));
+        assert!(matches!(
+            consumer.poll(Timeout::Never),
+            Some(Err(KafkaError::MessageConsumptionFatal(_)))
+        ));
         assert!(consumer.commit_consumer_state(CommitMode::Sync).is_err());
         assert!(wait(admin.delete_topics(&["t"], &AdminOptions::new())).is_err());
         drop((producer, consumer, admin));

@@ -2,7 +2,10 @@
 //!
 //! The counter is for the whole process, so the tests take turns.
 
-#![allow(unsafe_code, reason = "counting memory needs an allocator, and GlobalAlloc is an unsafe trait")]
+#![allow(
+    unsafe_code,
+    reason = "counting memory needs an allocator, and GlobalAlloc is an unsafe trait"
+)]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -25,7 +28,8 @@ const LONG: Duration = Duration::from_secs(60);
 /// Partition 0 is the busy one.
 const PARTITIONS: i32 = 25;
 const LARGE: usize = 200_000;
-/// The buffers of a connection and of the producer need up to half of this. The large records of a test have 4.8 MB.
+/// The buffers of a connection and of the producer need up to half of this. The large records of a
+/// test have 4.8 MB.
 const GROWTH_MAX: isize = 3_200_000;
 /// With this, a response has a large record and the small ones before it.
 const LARGE_FETCHES: (&str, &str) = ("fetch.min.bytes", "100000");
@@ -110,14 +114,23 @@ impl Fixture {
             .set("compression.type", compression)
             .set("linger.ms", "60000")
             .set("batch.size", "250000");
-        Self { producer: producer.build().unwrap(), broker, _runtime: runtime, _dir: dir, _turn: turn }
+        Self {
+            producer: producer.build().unwrap(),
+            broker,
+            _runtime: runtime,
+            _dir: dir,
+            _turn: turn,
+        }
     }
 
     /// Writes one batch with values of these sizes.
     fn write(&self, partition: i32, sizes: &[usize]) {
         for size in sizes {
             let value = vec![0; *size];
-            drop(wait(self.producer.send(Record::to("t").partition(partition).value(&value))).unwrap());
+            drop(
+                wait(self.producer.send(Record::to("t").partition(partition).value(&value)))
+                    .unwrap(),
+            );
         }
         wait(self.producer.flush()).unwrap();
     }
@@ -144,7 +157,8 @@ impl Fixture {
         Arc::new(consumer)
     }
 
-    /// Gives `test` a function that reads one record, pauses its partition unless that is the busy one, and returns the partition.
+    /// Gives `test` a function that reads one record, pauses its partition unless that is the busy
+    /// one, and returns the partition.
     fn read_and_pause(
         &self,
         kind: ConsumerKind,
@@ -168,12 +182,16 @@ impl Fixture {
                 let mut consumer = self.builder(setting).build().unwrap();
                 consumer.assign(starts()).unwrap();
                 let control = consumer.control();
-                run(&mut || first_of(wait(consumer.poll())), &|id| control.pause(&partition(id)).unwrap());
+                run(&mut || first_of(wait(consumer.poll())), &|id| {
+                    control.pause(&partition(id)).unwrap()
+                });
             }
             ConsumerKind::Group => {
                 let mut member = self.member(setting);
                 let control = member.control();
-                run(&mut || first_of(wait(member.poll())), &|id| control.pause(&partition(id)).unwrap());
+                run(&mut || first_of(wait(member.poll())), &|id| {
+                    control.pause(&partition(id)).unwrap()
+                });
             }
             ConsumerKind::Stream => {
                 let mut member = self.member(setting);
@@ -189,7 +207,8 @@ impl Fixture {
         }
     }
 
-    /// Each response has a large record, which `read_busy` reads, and a small one, which stays unread.
+    /// Each response has a large record, which `read_busy` reads, and a small one, which stays
+    /// unread.
     fn check_quiet_partition(&self, what: &str, mut read_busy: impl FnMut()) {
         let mut round = |size| {
             self.write(1, &[size]);
@@ -267,11 +286,13 @@ fn consumer_95_paused_partitions_hold_no_decompressed_batch() {
     check_paused_batches(&[ConsumerKind::Plain, ConsumerKind::Group, ConsumerKind::Stream]);
 }
 
-/// A batch handler keeps records in this way, and its limit counts only their keys, values and headers.
+/// A batch handler keeps records in this way, and its limit counts only their keys, values and
+/// headers.
 #[test]
 fn consumer_94_kept_records_of_small_batches_hold_no_large_buffers() {
     const BATCHES: usize = 100;
-    let value: String = (0..100).map(|number| format!("item-{:04};", number * 7_919 % 10_000)).collect();
+    let value: String =
+        (0..100).map(|number| format!("item-{:04};", number * 7_919 % 10_000)).collect();
 
     for compression in ["none", "gzip", "snappy", "lz4", "zstd"] {
         let fixture = Fixture::new(compression);
@@ -291,7 +312,8 @@ fn consumer_94_kept_records_of_small_batches_hold_no_large_buffers() {
     }
 }
 
-/// Each response has a large aborted record in partition 0, and a small committed record in partitions 0 and 1.
+/// Each response has a large aborted record in partition 0, and a small committed record in
+/// partitions 0 and 1.
 #[test]
 fn consumer_94_kept_records_hold_no_aborted_records() {
     let fixture = Fixture::new("none");
@@ -299,14 +321,18 @@ fn consumer_94_kept_records_hold_no_aborted_records() {
     let mut aborter = wait(aborter.build()).unwrap();
     wait(async {
         let mut transaction = aborter.begin().await?;
-        transaction.send_with_delivery(Record::to("t").partition(0).value(&vec![0; LARGE])).await?.await?;
+        transaction
+            .send_with_delivery(Record::to("t").partition(0).value(&vec![0; LARGE]))
+            .await?
+            .await?;
         transaction.abort().await
     })
     .unwrap();
     fixture.write(0, &[5]);
     fixture.write(1, &[8_000]);
 
-    let consumer = fixture.builder(("isolation.level", "read_committed")).set("fetch.max.wait.ms", "5");
+    let consumer =
+        fixture.builder(("isolation.level", "read_committed")).set("fetch.max.wait.ms", "5");
     let mut consumer = consumer.build().unwrap();
     for kept_partition in [1, 0] {
         let mut kept = Vec::new();
@@ -316,9 +342,12 @@ fn consumer_94_kept_records_hold_no_aborted_records() {
                 consumer.assign(starts().take(2)).unwrap();
                 let mut records = Vec::new();
                 while records.len() < 2 {
-                    records.extend(wait(consumer.poll()).unwrap().unwrap().iter().map(Result::unwrap));
+                    records
+                        .extend(wait(consumer.poll()).unwrap().unwrap().iter().map(Result::unwrap));
                 }
-                kept.extend(records.into_iter().filter(|record| record.partition == kept_partition));
+                kept.extend(
+                    records.into_iter().filter(|record| record.partition == kept_partition),
+                );
             }
         });
     }
@@ -346,7 +375,10 @@ fn rdkafka_66_paused_partitions_hold_no_decompressed_batch() {
 fn share_90_small_detached_record_holds_no_response() {
     let fixture = Fixture::new("none");
     let admin = Admin::new(fixture.broker.bootstrap()).unwrap();
-    wait(admin.alter_share_group_offsets("q", [0, 1].map(|id| (partition(id), 0)))).unwrap().all().unwrap();
+    wait(admin.alter_share_group_offsets("q", [0, 1].map(|id| (partition(id), 0))))
+        .unwrap()
+        .all()
+        .unwrap();
     let worker = Consumer::builder(fixture.broker.bootstrap()).share_group("q");
     let mut worker = worker.set("share.acquire.mode", "record_limit").build().unwrap();
     worker.subscribe(["t"]).unwrap();

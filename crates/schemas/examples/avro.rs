@@ -39,8 +39,10 @@ async fn main() -> Result<(), milena::BoxError> {
     let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
     consumer.subscribe(["purchases"])?;
     let run = consumer.process(Order::ByKey).run_until(done.notified(), async |record| {
-        // This waits while the registry is down. So an error is the record's fault, and no retry can help.
-        let received: Purchase = deserializer.value(&record).await.map_err(HandlerError::permanent)?;
+        // This waits while the registry is down. So an error is the record's fault, and no retry
+        // can help.
+        let received: Purchase =
+            deserializer.value(&record).await.map_err(HandlerError::permanent)?;
         println!("{received:?}");
         assert_eq!(received, sent);
         done.notify_one();

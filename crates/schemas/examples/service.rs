@@ -1,6 +1,8 @@
-//! The service of the book's chapter "Write a service": it books each purchase in a database, and writes an invoice.
+//! The service of the book's chapter "Write a service": it books each purchase in a database, and
+//! writes an invoice.
 //!
-//! Run it with `cargo run -p milena-schemas --example service`, and its test with `cargo test -p milena-schemas --example service`.
+//! Run it with `cargo run -p milena-schemas --example service`, and its test with
+//! `cargo test -p milena-schemas --example service`.
 
 use std::io;
 use std::path::PathBuf;
@@ -38,7 +40,8 @@ struct Billing {
 impl Billing {
     async fn handle(&self, record: ConsumerRecord) -> Result<(), HandlerError> {
         // No retry can repair a bad record, so it becomes a dead letter at once.
-        let purchase: Purchase = self.purchases.value(&record).await.map_err(HandlerError::permanent)?;
+        let purchase: Purchase =
+            self.purchases.value(&record).await.map_err(HandlerError::permanent)?;
         if purchase.cents <= 0 {
             return Err(HandlerError::permanent("the amount must be positive"));
         }
@@ -151,19 +154,22 @@ mod tests {
         let bootstrap = cluster.bootstrap();
         let registry = SchemaRegistry::new(&cluster.schema_registry_url().ok_or("no registry")?)?;
         let schema = Schema::new(Format::Avro, include_str!("purchase.avsc"));
-        let shop =
-            Producer::builder(bootstrap.as_str()).build()?.typed(AvroSerializer::new(&registry, schema)?);
+        let shop = Producer::builder(bootstrap.as_str())
+            .build()?
+            .typed(AvroSerializer::new(&registry, schema)?);
 
         let directory = tempfile::tempdir()?;
         let ledger = directory.path().join("ledger"); // It is missing, so the database is down.
         let probes = TcpListener::bind("127.0.0.1:0").await?;
         let (address, stop) = (probes.local_addr()?, Notify::new());
-        let service = serve(&bootstrap, &registry, Database(ledger.clone()), probes, stop.notified());
+        let service =
+            serve(&bootstrap, &registry, Database(ledger.clone()), probes, stop.notified());
         let scenario = async {
             wait_for_status(address, "200").await?;
             // The first purchase is invalid.
             for id in 0..=30 {
-                shop.send_and_wait(Record::to("purchases"), &Purchase { id, cents: id * 100 }).await?;
+                shop.send_and_wait(Record::to("purchases"), &Purchase { id, cents: id * 100 })
+                    .await?;
             }
             wait_for_status(address, "503").await?;
             std::fs::create_dir(&ledger)?;
@@ -187,11 +193,15 @@ mod tests {
     fn book_quotes_this_file() -> io::Result<()> {
         let unindented = |text: &str| Vec::from_iter(text.lines().map(str::trim)).join("\n");
         let chapter = std::fs::read_to_string("../../docs/service.md")?;
-        let samples =
-            Vec::from_iter(chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")));
+        let samples = Vec::from_iter(
+            chapter.split("```").filter_map(|part| part.strip_prefix("rust,ignore")),
+        );
         assert!(!samples.is_empty());
         for sample in samples {
-            assert!(unindented(include_str!("service.rs")).contains(&unindented(sample)), "{sample}");
+            assert!(
+                unindented(include_str!("service.rs")).contains(&unindented(sample)),
+                "{sample}"
+            );
         }
         Ok(())
     }

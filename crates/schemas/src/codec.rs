@@ -21,13 +21,15 @@ pub(crate) const NAME_BYTES_MAX: usize = 500;
 pub(crate) const TYPE_KEY: &str = "@type";
 /// `{"@bytes": BASE64}` stands for a value without a JSON form, such as a string that is not UTF-8.
 pub(crate) const BYTES_KEY: &str = "@bytes";
-/// Marks a map key that is base64. A key must stay a string, so it cannot use the form `{"@bytes": BASE64}`.
+/// Marks a map key that is base64. A key must stay a string, so it cannot use the form
+/// `{"@bytes": BASE64}`.
 const BYTES_PREFIX: &str = "@bytes:";
 
-/// A parsed schema of one format. `message` is the path of a Protobuf message in its file; the other formats ignore it.
+/// A parsed schema of one format. `message` is the path of a Protobuf message in its file; the
+/// other formats ignore it.
 pub(crate) trait Codec: Any + Send + Sync {
-    /// Finds errors in the schema that do not prevent reading, such as a wrong default. Registries contain such schemas, so only new ones
-    /// are checked.
+    /// Finds errors in the schema that do not prevent reading, such as a wrong default. Registries
+    /// contain such schemas, so only new ones are checked.
     fn check(&self) -> Result<()> {
         Ok(())
     }
@@ -44,11 +46,14 @@ pub(crate) trait Codec: Any + Send + Sync {
     fn find_message(&self, name: Option<&str>) -> Result<Vec<i32>> {
         match name {
             None => Ok(Vec::new()),
-            Some(name) => Err(Error::config(format_args!("no message `{name}`: the schema is not Protobuf"))),
+            Some(name) => {
+                Err(Error::config(format_args!("no message `{name}`: the schema is not Protobuf")))
+            }
         }
     }
 
-    /// Returns a message besides the first one of the file that has all members of this JSON object.
+    /// Returns a message besides the first one of the file that has all members of this JSON
+    /// object.
     fn rival_message(&self, _json: &[u8]) -> Option<String> {
         None
     }
@@ -63,7 +68,8 @@ pub(crate) trait Codec: Any + Send + Sync {
     fn example(&self, message: &[i32]) -> String;
 }
 
-/// Returns how many bytes a conversion of this input may make. Names and defaults from the schema repeat for each item of an array.
+/// Returns how many bytes a conversion of this input may make. Names and defaults from the schema
+/// repeat for each item of an array.
 pub(crate) fn output_limit(input_bytes: usize) -> usize {
     input_bytes.saturating_mul(32).saturating_add(8 << 20)
 }
@@ -116,10 +122,13 @@ pub(crate) fn escaped_bytes(json: &Value) -> Option<Vec<u8>> {
     BASE64_STANDARD.decode(members.get(BYTES_KEY)?.as_str()?).ok()
 }
 
-/// Returns the key of a map for JSON. `serde_json` reserves some keys: it would replace their object with its content.
+/// Returns the key of a map for JSON. `serde_json` reserves some keys: it would replace their
+/// object with its content.
 pub(crate) fn escape_key(key: &[u8]) -> Cow<'_, str> {
     match str::from_utf8(key) {
-        Ok(text) if !text.starts_with(BYTES_PREFIX) && !text.starts_with("$serde_json::") => text.into(),
+        Ok(text) if !text.starts_with(BYTES_PREFIX) && !text.starts_with("$serde_json::") => {
+            text.into()
+        }
         _ => format!("{BYTES_PREFIX}{}", BASE64_STANDARD.encode(key)).into(),
     }
 }
@@ -131,9 +140,10 @@ pub(crate) fn unescape_key(key: &str) -> Cow<'_, [u8]> {
 
 /// Returns the float that is nearest to a JSON number, or `None` if the number is out of range.
 pub(crate) fn narrow_float(wide: f64) -> Option<f32> {
-    // Rounding twice goes wrong if the double lies exactly between two floats, as that of 7.038531e-26 does. In that case the float is
-    // parsed from the decimal digits.
-    let is_halfway = wide.to_bits().trailing_zeros() == f64::MANTISSA_DIGITS - f32::MANTISSA_DIGITS - 1;
+    // Rounding twice goes wrong if the double lies exactly between two floats, as that of
+    // 7.038531e-26 does. In that case the float is parsed from the decimal digits.
+    let is_halfway =
+        wide.to_bits().trailing_zeros() == f64::MANTISSA_DIGITS - f32::MANTISSA_DIGITS - 1;
     let narrow = if is_halfway { wide.to_string().parse().ok()? } else { wide as f32 };
     (narrow.is_finite() == wide.is_finite()).then_some(narrow)
 }
@@ -182,7 +192,8 @@ impl<'a> JsonOutput<'a> {
         self.value(name).map(|()| self.out.push(b':'))
     }
 
-    /// The discarded bytes still count against the limit, so that it also bounds the time of repeated attempts.
+    /// The discarded bytes still count against the limit, so that it also bounds the time of
+    /// repeated attempts.
     pub(crate) fn discard_from(&mut self, start: usize) {
         self.limit = self.limit.saturating_sub(self.out.len() - start);
         self.out.truncate(start);

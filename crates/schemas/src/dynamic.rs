@@ -1,8 +1,10 @@
 //! Reads and writes records of all formats as JSON, for tools that do not know the types.
 //!
-//! Avro's unions have a wrapper only if needed, its logical types are text, and bytes are base64. Protobuf has its usual JSON form, but with the field
-//! names of the schema, with all fields that have no presence, and with 64-bit integers as numbers. A message that is not the first
-//! of its file, or whose JSON also fits another one, has its name in the member `@type`, so that it is written as the same message again.
+//! Avro's unions have a wrapper only if needed, its logical types are text, and bytes are base64.
+//! Protobuf has its usual JSON form, but with the field names of the schema, with all fields that
+//! have no presence, and with 64-bit integers as numbers. A message that is not the first of its
+//! file, or whose JSON also fits another one, has its name in the member `@type`, so that it is
+//! written as the same message again.
 
 use milena::BoxError;
 use milena::producer::{Serialized, Serializer};
@@ -21,7 +23,8 @@ use crate::wire::{Framed, SchemaId, data_of, header_name, in_record};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SchemaInfo {
-    /// The id in the registry. `None` if the record has none, or only a GUID for which the registry has not sent one.
+    /// The id in the registry. `None` if the record has none, or only a GUID for which the registry
+    /// has not sent one.
     pub id: Option<i32>,
     /// The format.
     pub format: Option<Format>,
@@ -45,21 +48,24 @@ impl JsonDecoder {
         Self(Source::Registry(registry.clone()))
     }
 
-    /// Creates a decoder that reads all records with this schema, with or without a schema id. For Protobuf, `message` selects one.
-    /// Without it, a record with an id names its message, and the others have the first one.
+    /// Creates a decoder that reads all records with this schema, with or without a schema id. For
+    /// Protobuf, `message` selects one. Without it, a record with an id names its message, and the
+    /// others have the first one.
     ///
     /// # Errors
     /// The schema has no such message.
     pub fn local(schema: ParsedSchema, message: Option<&str>) -> Result<Self> {
-        let (is_message_named, message) = (message.is_some(), schema.codec().find_message(message)?);
+        let (is_message_named, message) =
+            (message.is_some(), schema.codec().find_message(message)?);
         Ok(Self(Source::Local { schema, message, is_message_named }))
     }
 
-    /// Appends JSON without a line break to `out`, or nothing after an error. Kafka's null gives `null`.
+    /// Appends JSON without a line break to `out`, or nothing after an error. Kafka's null gives
+    /// `null`.
     ///
     /// # Errors
-    /// The record cannot be read. Unlike the typed deserializers, this does not wait for a registry that is down: if
-    /// [`Error::is_unavailable`], do not skip the record.
+    /// The record cannot be read. Unlike the typed deserializers, this does not wait for a registry
+    /// that is down: if [`Error::is_unavailable`], do not skip the record.
     pub async fn decode(
         &self,
         record: &impl ReadableRecord,
@@ -78,8 +84,8 @@ impl JsonDecoder {
                 let printed = known.and_then(|known| {
                     let schema = known.parsed.as_ref().map_err(Error::clone)?;
                     let printed = print_framed(schema, &framed, None, out)?;
-                    // A key that is a big-endian number can begin like the id of any schema, so require that the schema uses up all its
-                    // bytes.
+                    // A key that is a big-endian number can begin like the id of any schema, so
+                    // require that the schema uses up all its bytes.
                     let info = if part == Part::Key { whole(printed)? } else { printed.0 };
                     Ok(SchemaInfo { id: known.number, ..info })
                 });
@@ -90,8 +96,8 @@ impl JsonDecoder {
                 print(schema, message, data, out).and_then(whole)
             }
             (Source::Local { schema, message, is_message_named }, Ok(framed)) => {
-                // A leading 0 usually marks a schema id, but Avro data can also begin with a 0. If the bytes fit the schema as they are,
-                // they have no id.
+                // A leading 0 usually marks a schema id, but Avro data can also begin with a 0. If
+                // the bytes fit the schema as they are, they have no id.
                 let may_be_bare = schema.format() == Format::Avro && !framed.has_header();
                 may_be_bare
                     .then(|| print(schema, message, data, out).and_then(whole).ok())
@@ -122,7 +128,8 @@ fn print(
     out: &mut Vec<u8>,
 ) -> Result<(SchemaInfo, usize)> {
     let (format, unread) = (schema.format(), schema.codec().decode_json(message, payload, out)?);
-    let message = (format == Format::Protobuf).then(|| schema.codec().record_name(message)).flatten();
+    let message =
+        (format == Format::Protobuf).then(|| schema.codec().record_name(message)).flatten();
     Ok((SchemaInfo { id: None, format: Some(format), message }, unread))
 }
 
@@ -138,7 +145,8 @@ fn print_framed(
             let (info, unread) = print(schema, message.map_or(own, Vec::as_slice), payload, out)?;
             if let Some(name) = &info.message
                 && message.is_none()
-                && (!matches!(own, [] | [0]) || schema.codec().rival_message(&out[start..]).is_some())
+                && (!matches!(own, [] | [0])
+                    || schema.codec().rival_message(&out[start..]).is_some())
             {
                 let opening = named_opening(name, &out[start..]);
                 out.splice(start..=start, opening.into_bytes());
@@ -169,9 +177,10 @@ fn whole((info, unread): (SchemaInfo, usize)) -> Result<SchemaInfo> {
 
 /// Writes JSON with a schema. It accepts what a [`JsonDecoder`] prints. Cheap to clone.
 ///
-/// It is a [`Serializer`] for text and bytes, so use it with [`Producer::typed`](milena::Producer::typed) or
-/// [`serialize_record`](Serializer::serialize_record). Both remove the header with the schema id of a forwarded record. The error for
-/// JSON that does not fit the schema names the field.
+/// It is a [`Serializer`] for text and bytes, so use it with
+/// [`Producer::typed`](milena::Producer::typed) or
+/// [`serialize_record`](Serializer::serialize_record). Both remove the header with the schema id of
+/// a forwarded record. The error for JSON that does not fit the schema names the field.
 #[derive(Clone, Debug)]
 pub struct JsonEncoder {
     schema: ParsedSchema,
@@ -182,8 +191,8 @@ pub struct JsonEncoder {
 }
 
 impl JsonEncoder {
-    /// Creates an encoder for a version of a subject. For Protobuf, `message` selects one; the default is the one that
-    /// the JSON names in `@type`, or else the first, if no other one fits.
+    /// Creates an encoder for a version of a subject. For Protobuf, `message` selects one; the
+    /// default is the one that the JSON names in `@type`, or else the first, if no other one fits.
     ///
     /// # Errors
     /// The registry has no such version, the schema has no such message, or it has rules.
@@ -221,7 +230,8 @@ impl JsonEncoder {
 
     fn new(schema: ParsedSchema, message: Option<&str>, id: Option<i32>) -> Result<Self> {
         schema.prepare_validation()?;
-        let (is_message_named, message) = (message.is_some(), schema.codec().find_message(message)?);
+        let (is_message_named, message) =
+            (message.is_some(), schema.codec().find_message(message)?);
         let prefix = id.map(|id| SchemaId::Number(id).to_bytes(&message)).unwrap_or_default();
         Ok(Self { schema, message, is_message_named, id, prefix })
     }
@@ -238,8 +248,8 @@ impl JsonEncoder {
 
     /// Appends the schema id and the data to `out`, or nothing after an error.
     ///
-    /// Only Milena's own tools call this, because the caller must also remove an old schema id from the headers. Readers prefer such a
-    /// header, so they would take the new id for data.
+    /// Only Milena's own tools call this, because the caller must also remove an old schema id from
+    /// the headers. Readers prefer such a header, so they would take the new id for data.
     ///
     /// # Errors
     /// The text is not JSON, or does not fit the schema. The error names the field.
@@ -267,23 +277,28 @@ impl JsonEncoder {
         let Named { name: Some(name) } = serde_json::from_slice(json).map_err(not_json)? else {
             let Some(rival) = self.rival_message(json) else { return Ok(None) };
             return Err(Error::invalid_record(format_args!(
-                "it fits both `{}` and `{rival}`: select the message, or name it as in {{\"{TYPE_KEY}\": \"{rival}\", ...}}",
+                "it fits both `{}` and `{rival}`: select the message, or name it as in \
+                 {{\"{TYPE_KEY}\": \"{rival}\", ...}}",
                 self.message_name()
             )));
         };
-        let message = self.schema.codec().find_message(Some(&name)).map_err(Error::invalid_record)?;
+        let message =
+            self.schema.codec().find_message(Some(&name)).map_err(Error::invalid_record)?;
         if message == self.message {
             return Ok(None);
         }
         // Without a schema id, the bytes could not say which message they are.
         if self.is_message_named || self.id.is_none() {
             let own = self.message_name();
-            return Err(Error::invalid_record(format_args!("it is the message `{name}`, not `{own}`")));
+            return Err(Error::invalid_record(format_args!(
+                "it is the message `{name}`, not `{own}`"
+            )));
         }
         Ok(Some(message))
     }
 
-    /// Returns another message that JSON without a name could mean. It may come from a version in which that one was the first.
+    /// Returns another message that JSON without a name could mean. It may come from a version in
+    /// which that one was the first.
     fn rival_message(&self, json: &[u8]) -> Option<String> {
         if self.is_message_named || self.id.is_none() {
             None
@@ -296,7 +311,8 @@ impl JsonEncoder {
         self.schema.codec().record_name(&self.message).unwrap_or_default()
     }
 
-    /// Returns JSON with all fields, as a draft. It fits the schema, except for constraints of JSON Schema such as `pattern`.
+    /// Returns JSON with all fields, as a draft. It fits the schema, except for constraints of JSON
+    /// Schema such as `pattern`.
     pub fn example(&self) -> String {
         let json = self.schema.codec().example(&self.message);
         match self.rival_message(json.as_bytes()) {
@@ -307,7 +323,13 @@ impl JsonEncoder {
 }
 
 impl<T: AsRef<[u8]> + Sync + ?Sized> Serializer<T> for JsonEncoder {
-    async fn serialize(&self, _: &str, part: Part, json: &T, out: &mut Serialized) -> Result<(), BoxError> {
+    async fn serialize(
+        &self,
+        _: &str,
+        part: Part,
+        json: &T,
+        out: &mut Serialized,
+    ) -> Result<(), BoxError> {
         out.header_name = Some(header_name(part));
         Ok(self.encode(json.as_ref(), &mut out.bytes)?)
     }

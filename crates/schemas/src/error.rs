@@ -11,7 +11,8 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The registry is down or slow, or the response does not come from a registry. The record is not at fault.
+    /// The registry is down or slow, or the response does not come from a registry. The record is
+    /// not at fault.
     Unavailable,
     /// The registry has refused the credentials, or TLS has failed. The record is not at fault.
     Denied,
@@ -27,7 +28,8 @@ pub enum ErrorKind {
     NoSchema,
     /// The data is truncated, or does not fit its schema.
     InvalidRecord,
-    /// The schema has rules, or a keyword or pattern that the validator cannot use, or its format needs a feature of this crate.
+    /// The schema has rules, or a keyword or pattern that the validator cannot use, or its format
+    /// needs a feature of this crate.
     Unsupported,
     /// The registry has refused the request for another reason, such as its mode.
     Refused,
@@ -48,7 +50,8 @@ struct Details {
 }
 
 impl Error {
-    /// The maximum length of an error message. Messages can quote data and schemas, which can be large.
+    /// The maximum length of an error message. Messages can quote data and schemas, which can be
+    /// large.
     const TEXT_CHARS_MAX: usize = 2_000;
 
     #[cold]
@@ -57,7 +60,8 @@ impl Error {
         Self(Box::new(Details { kind, text, path: String::new(), is_foreign_response: false }))
     }
 
-    /// The error of a response that does not come from a registry. It comes from a proxy, a wrong URL, or a path that the registry lacks.
+    /// The error of a response that does not come from a registry. It comes from a proxy, a wrong
+    /// URL, or a path that the registry lacks.
     pub(crate) fn foreign_response(text: impl Display) -> Self {
         let mut error = Self::new(ErrorKind::Unavailable, text);
         error.0.is_foreign_response = true;
@@ -85,7 +89,8 @@ impl Error {
         self.0.kind
     }
 
-    /// Whether the registry could not be asked. The same call can succeed later, so do not skip the record.
+    /// Whether the registry could not be asked. The same call can succeed later, so do not skip the
+    /// record.
     pub fn is_unavailable(&self) -> bool {
         matches!(self.0.kind, ErrorKind::Unavailable | ErrorKind::Denied)
     }
@@ -132,7 +137,8 @@ impl Display for Error {
 }
 
 impl std::error::Error for Error {
-    /// Marks an outage of the registry, so that a processor does not count the failed attempt against the record.
+    /// Marks an outage of the registry, so that a processor does not count the failed attempt
+    /// against the record.
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         self.is_unavailable().then_some(&Unavailable)
     }

@@ -9,12 +9,18 @@
 //! | convert records of any schema from and to JSON | [`dynamic`] | that of each format |
 //! | run a registry in the embedded cluster | `server` | `server` |
 //!
-//! The chapter "Schemas" of the book has an introduction and the settings. The rest of this page has the details.
+//! The chapter "Schemas" of the book has an introduction and the settings. The rest of this page
+//! has the details.
 //!
 #![doc = include_str!("../reference.md")]
 #![cfg_attr(
     not(feature = "server"),
-    allow(dead_code, unused_imports, unused_macros, reason = "each feature uses a part of the shared code")
+    allow(
+        dead_code,
+        unused_imports,
+        unused_macros,
+        reason = "each feature uses a part of the shared code"
+    )
 )]
 
 pub mod dynamic;

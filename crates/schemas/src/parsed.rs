@@ -17,10 +17,12 @@ use crate::json::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::schema::Format;
 
-/// The stack size of the parser's thread. The libraries recurse for each level of a schema and for each import, and both are limited.
+/// The stack size of the parser's thread. The libraries recurse for each level of a schema and for
+/// each import, and both are limited.
 const PARSER_STACK_BYTES: usize = 16 << 20;
 
-/// A schema with its references resolved, and checked against the limits for size and depth. Cheap to clone.
+/// A schema with its references resolved, and checked against the limits for size and depth. Cheap
+/// to clone.
 #[derive(Clone)]
 pub struct ParsedSchema(Arc<Parts>);
 
@@ -34,8 +36,8 @@ struct Parts {
 impl ParsedSchema {
     /// Parses a schema. It reads no file and sends no request.
     ///
-    /// `references` has the name and the text of all direct and indirect references, each after those that it uses. A Protobuf text can
-    /// also be a `FileDescriptorProto` in base64.
+    /// `references` has the name and the text of all direct and indirect references, each after
+    /// those that it uses. A Protobuf text can also be a `FileDescriptorProto` in base64.
     ///
     /// # Errors
     /// The schema is invalid or exceeds a limit, or the feature for its format is off.
@@ -68,10 +70,16 @@ impl ParsedSchema {
                 }
             }
         })?;
-        Ok(Self(Arc::new(Parts { format, text: text.to_owned(), references: references.to_vec(), codec })))
+        Ok(Self(Arc::new(Parts {
+            format,
+            text: text.to_owned(),
+            references: references.to_vec(),
+            codec,
+        })))
     }
 
-    /// Checks the names against the rules for a new schema. Parsing accepts all names, because registries have such schemas.
+    /// Checks the names against the rules for a new schema. Parsing accepts all names, because
+    /// registries have such schemas.
     ///
     /// # Errors
     /// A name in an Avro schema is not allowed by its specification, such as `my-db` or `größe`.
@@ -81,7 +89,8 @@ impl ParsedSchema {
             .map_err(|error| error.context(format_args!("invalid {} schema", self.format())))
     }
 
-    /// Reads an `.avsc`, `.proto` or `.json` file. The imports of a `.proto` file are searched in its folder. Blocks.
+    /// Reads an `.avsc`, `.proto` or `.json` file. The imports of a `.proto` file are searched in
+    /// its folder. Blocks.
     ///
     /// # Errors
     /// A file cannot be read, or see [`parse`](Self::parse).
@@ -89,11 +98,16 @@ impl ParsedSchema {
         Self::from_file_with_includes(path, &[])
     }
 
-    /// Like [`from_file`](Self::from_file), but searches imports in these folders first, in their order, as `protoc -I` does.
+    /// Like [`from_file`](Self::from_file), but searches imports in these folders first, in their
+    /// order, as `protoc -I` does.
     ///
     /// # Errors
-    /// The same as for [`from_file`](Self::from_file). The error for a missing import lists the folders.
-    #[cfg_attr(not(feature = "protobuf"), expect(unused_variables, reason = "only Protobuf has imports"))]
+    /// The same as for [`from_file`](Self::from_file). The error for a missing import lists the
+    /// folders.
+    #[cfg_attr(
+        not(feature = "protobuf"),
+        expect(unused_variables, reason = "only Protobuf has imports")
+    )]
     pub fn from_file_with_includes(path: &Path, includes: &[PathBuf]) -> Result<Self> {
         let parse = || {
             let format = Format::of_path(path)
@@ -124,7 +138,8 @@ impl ParsedSchema {
         &self.0.references
     }
 
-    /// Returns the full names of the messages in a Protobuf file, in their order. Empty for the other formats.
+    /// Returns the full names of the messages in a Protobuf file, in their order. Empty for the
+    /// other formats.
     pub fn messages(&self) -> Vec<String> {
         #[cfg(feature = "protobuf")]
         if let Some(schema) = self.protobuf() {
@@ -133,13 +148,18 @@ impl ParsedSchema {
         Vec::new()
     }
 
-    /// Reads Avro data that was written with this schema, and has no schema id. With `reader`, it is converted to that schema first.
+    /// Reads Avro data that was written with this schema, and has no schema id. With `reader`, it
+    /// is converted to that schema first.
     ///
     /// # Errors
     /// A schema is not Avro, or the data does not fit.
     #[cfg(feature = "avro")]
     #[inline]
-    pub fn read_avro<T: serde::de::DeserializeOwned>(&self, data: &[u8], reader: Option<&Self>) -> Result<T> {
+    pub fn read_avro<T: serde::de::DeserializeOwned>(
+        &self,
+        data: &[u8],
+        reader: Option<&Self>,
+    ) -> Result<T> {
         match reader {
             None => self.expect_avro()?.read(data),
             Some(reader) => self.expect_avro()?.read_as(reader.expect_avro()?, data),
@@ -149,7 +169,8 @@ impl ParsedSchema {
     #[cfg(feature = "avro")]
     #[inline]
     pub(crate) fn expect_avro(&self) -> Result<&AvroSchema> {
-        self.avro().ok_or_else(|| Error::config(format_args!("the schema is {}, not AVRO", self.format())))
+        self.avro()
+            .ok_or_else(|| Error::config(format_args!("the schema is {}, not AVRO", self.format())))
     }
 
     /// Compiles a JSON Schema, which a reader does not need.
@@ -215,13 +236,15 @@ pub(crate) fn too_many_references() -> Error {
     Error::invalid_schema(format_args!("the schema has more than {REFERENCES_MAX} references"))
 }
 
-/// Runs a parser on its own thread, because the caller's stack can be small. The thread also turns a panic in a library into an error.
+/// Runs a parser on its own thread, because the caller's stack can be small. The thread also turns
+/// a panic in a library into an error.
 pub(crate) fn on_parser_thread<T: Send>(
     format: Format,
     parse: impl FnOnce() -> Result<T> + Send,
 ) -> Result<T> {
     let result = std::thread::scope(|scope| {
-        let builder = std::thread::Builder::new().name("milena-schema".into()).stack_size(PARSER_STACK_BYTES);
+        let builder =
+            std::thread::Builder::new().name("milena-schema".into()).stack_size(PARSER_STACK_BYTES);
         let thread = builder.spawn_scoped(scope, parse).map_err(|error| {
             Error::new(ErrorKind::Unavailable, format_args!("cannot start a thread: {error}"))
         })?;
@@ -260,14 +283,19 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
                 return Err(too_many_references());
             }
             let in_import = |error: Error| error.context(format_args!("import `{name}`"));
-            if !Path::new(&name).components().all(|part| matches!(part, std::path::Component::Normal(_))) {
+            if !Path::new(&name)
+                .components()
+                .all(|part| matches!(part, std::path::Component::Normal(_)))
+            {
                 return Err(in_import(Error::invalid_schema(
                     "the path must be relative, and must not lead to a parent folder",
                 )));
             }
-            let Some(file) = folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists())
+            let Some(file) =
+                folders.iter().map(|folder| folder.join(&name)).find(|file| file.exists())
             else {
-                let folders = Vec::from_iter(folders.iter().map(|folder| format!("`{}`", folder.display())));
+                let folders =
+                    Vec::from_iter(folders.iter().map(|folder| format!("`{}`", folder.display())));
                 return Err(in_import(Error::config(format_args!(
                     "not found in the include paths {}",
                     folders.join(", ")
@@ -280,7 +308,8 @@ fn read_imports(path: &Path, includes: &[PathBuf], text: &str) -> Result<Vec<(St
         }
         Ok(())
     }
-    let own_folder = path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
+    let own_folder =
+        path.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     let mut folders = Vec::from_iter(includes.iter().map(PathBuf::as_path).chain([own_folder]));
     folders.dedup();
     let mut all = Vec::new();

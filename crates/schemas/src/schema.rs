@@ -11,7 +11,9 @@ use serde_json::Value;
 use crate::error::{Error, ErrorKind, Result};
 
 /// The language of a schema. Confluent: `schemaType`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
+)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Format {
     /// Apache Avro.
@@ -34,10 +36,12 @@ impl Format {
         }
     }
 
-    /// Returns the text of a schema without the syntax that only some parsers accept. This is the text that we parse, send and store.
+    /// Returns the text of a schema without the syntax that only some parsers accept. This is the
+    /// text that we parse, send and store.
     ///
-    /// Java allows comments in an Avro schema, and many `.avsc` files begin with a licence. But comments are not JSON, so a client in
-    /// another language fails if a registry returns them. Protobuf has comments in its language, and we accept none in JSON Schema.
+    /// Java allows comments in an Avro schema, and many `.avsc` files begin with a licence. But
+    /// comments are not JSON, so a client in another language fails if a registry returns them.
+    /// Protobuf has comments in its language, and we accept none in JSON Schema.
     pub(crate) fn standard_text(self, text: &str) -> Cow<'_, str> {
         match self {
             Self::Avro => without_comments(text).into(),
@@ -46,17 +50,22 @@ impl Format {
     }
 }
 
-/// Replaces the comments in JSON with spaces. Line breaks stay, so that errors name the right line and column.
+/// Replaces the comments in JSON with spaces. Line breaks stay, so that errors name the right line
+/// and column.
 fn without_comments(mut text: &str) -> String {
     let (mut json, mut is_in_string, mut is_escaped) = (String::new(), false, false);
     while let Some(first) = text.chars().next() {
         let comment_length = match text.get(..2) {
             Some("//") if !is_in_string => Some(text.find(['\n', '\r']).unwrap_or(text.len())),
-            Some("/*") if !is_in_string => Some(text[2..].find("*/").map_or(text.len(), |end| end + 4)),
+            Some("/*") if !is_in_string => {
+                Some(text[2..].find("*/").map_or(text.len(), |end| end + 4))
+            }
             _ => None,
         };
         match comment_length {
-            Some(length) => json.extend(text[..length].chars().map(|c| if c == '\n' { c } else { ' ' })),
+            Some(length) => {
+                json.extend(text[..length].chars().map(|c| if c == '\n' { c } else { ' ' }))
+            }
             None => json.push(first),
         }
         is_in_string ^= first == '"' && !is_escaped;
@@ -81,8 +90,9 @@ impl FromStr for Format {
 
     fn from_str(text: &str) -> Result<Self> {
         let mut all = [Self::Avro, Self::Protobuf, Self::Json].into_iter();
-        all.find(|format| format.to_string().eq_ignore_ascii_case(text))
-            .ok_or_else(|| Error::config(format_args!("unknown format `{text}`: use AVRO, PROTOBUF or JSON")))
+        all.find(|format| format.to_string().eq_ignore_ascii_case(text)).ok_or_else(|| {
+            Error::config(format_args!("unknown format `{text}`: use AVRO, PROTOBUF or JSON"))
+        })
     }
 }
 
@@ -132,21 +142,28 @@ impl Schema {
 
     /// Adds a reference to a version of another subject.
     #[must_use]
-    pub fn reference(mut self, name: impl Into<String>, subject: impl Into<String>, version: i32) -> Self {
+    pub fn reference(
+        mut self,
+        name: impl Into<String>,
+        subject: impl Into<String>,
+        version: i32,
+    ) -> Self {
         self.references.push(Reference { name: name.into(), subject: subject.into(), version });
         self
     }
 
-    /// Fails if the schema has rules, which this crate cannot apply. A rule can encrypt a field: a writer that ignored it would leak the
-    /// field, and a reader would return the ciphertext.
+    /// Fails if the schema has rules, which this crate cannot apply. A rule can encrypt a field: a
+    /// writer that ignored it would leak the field, and a reader would return the ciphertext.
     pub(crate) fn refuse_rules(&self) -> Result<()> {
-        let lists = self.rule_set.iter().filter_map(Value::as_object).flat_map(serde_json::Map::values);
+        let lists =
+            self.rule_set.iter().filter_map(Value::as_object).flat_map(serde_json::Map::values);
         match lists.filter_map(Value::as_array).flatten().find(|rule| rule["disabled"] != true) {
             None => Ok(()),
             Some(rule) => Err(Error::new(
                 ErrorKind::Unsupported,
                 format_args!(
-                    "the schema has the rule {} of type {}, and Milena cannot apply rules: use a Confluent client for it",
+                    "the schema has the rule {} of type {}, and Milena cannot apply rules: use a \
+                     Confluent client for it",
                     rule["name"], rule["type"]
                 ),
             )),
@@ -194,9 +211,9 @@ impl FromStr for Version {
         match text.parse() {
             Ok(number @ 1..) => Ok(Self::Number(number)),
             _ if text == "latest" || text == "-1" => Ok(Self::Latest),
-            _ => {
-                Err(Error::config(format_args!("invalid version `{text}`: use a number from 1, or `latest`")))
-            }
+            _ => Err(Error::config(format_args!(
+                "invalid version `{text}`: use a number from 1, or `latest`"
+            ))),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Confluent's wire format: how a record names its schema.
 //!
-//! The data begins with a 0 and the id in four bytes. Or a header has a 1 and a GUID. For Protobuf, the indexes of the message follow.
+//! The data begins with a 0 and the id in four bytes. Or a header has a 1 and a GUID. For Protobuf,
+//! the indexes of the message follow.
 
 use std::fmt;
 
@@ -10,7 +11,8 @@ use milena::record::Part;
 
 use crate::error::{Error, ErrorKind, Result};
 
-/// The maximum number of message indexes in a record, which is the deepest possible nesting of messages.
+/// The maximum number of message indexes in a record, which is the deepest possible nesting of
+/// messages.
 const INDEXES_MAX: usize = 32;
 
 /// Names a schema in a record.
@@ -26,7 +28,8 @@ impl SchemaId {
         u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32).map(Self::Guid)
     }
 
-    /// Returns the prefix, or the value of the header. `message` is empty unless the format is Protobuf.
+    /// Returns the prefix, or the value of the header. `message` is empty unless the format is
+    /// Protobuf.
     pub(crate) fn to_bytes(self, message: &[i32]) -> Vec<u8> {
         let mut bytes = match self {
             Self::Number(id) => [&[0][..], &id.to_be_bytes()].concat(),
@@ -36,8 +39,9 @@ impl SchemaId {
             [] => {}
             [0] => bytes.push(0),
             _ => {
-                for number in
-                    [message.len() as u64].into_iter().chain(message.iter().map(|index| *index as u64))
+                for number in [message.len() as u64]
+                    .into_iter()
+                    .chain(message.iter().map(|index| *index as u64))
                 {
                     let mut zigzag = number << 1;
                     while zigzag >= 0x80 {
@@ -54,12 +58,12 @@ impl SchemaId {
     #[inline]
     fn split_off(bytes: &mut &[u8]) -> Result<Self> {
         let (id, rest) = match *bytes {
-            [0, rest @ ..] => {
-                rest.split_first_chunk().map(|(id, rest)| (Self::Number(i32::from_be_bytes(*id)), rest))
-            }
-            [1, rest @ ..] => {
-                rest.split_first_chunk().map(|(id, rest)| (Self::Guid(u128::from_be_bytes(*id)), rest))
-            }
+            [0, rest @ ..] => rest
+                .split_first_chunk()
+                .map(|(id, rest)| (Self::Number(i32::from_be_bytes(*id)), rest)),
+            [1, rest @ ..] => rest
+                .split_first_chunk()
+                .map(|(id, rest)| (Self::Guid(u128::from_be_bytes(*id)), rest)),
             _ => None,
         }
         .filter(|(id, _)| !matches!(id, Self::Number(..0)))
@@ -75,14 +79,19 @@ impl fmt::Display for SchemaId {
             Self::Number(id) => id.fmt(f),
             Self::Guid(guid) => {
                 let hex = format!("{guid:032x}");
-                f.write_str(&[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+                f.write_str(
+                    &[&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"),
+                )
             }
         }
     }
 }
 
 fn no_schema() -> Error {
-    Error::new(ErrorKind::NoSchema, "it has no schema id, neither in its first five bytes nor in a header")
+    Error::new(
+        ErrorKind::NoSchema,
+        "it has no schema id, neither in its first five bytes nor in a header",
+    )
 }
 
 pub(crate) fn header_name(part: Part) -> &'static str {
@@ -121,13 +130,15 @@ impl<'a> Framed<'a> {
     #[inline]
     pub(crate) fn new(record: &ConsumerRecord, part: Part, mut data: &'a [u8]) -> Result<Self> {
         if !record.headers.is_empty()
-            && let Some(header) = record.headers.last(header_name(part)).and_then(|header| header.value)
+            && let Some(header) =
+                record.headers.last(header_name(part)).and_then(|header| header.value)
         {
             let mut rest = &header[..];
             let id = SchemaId::split_off(&mut rest)?;
             return Ok(Self { id, header: Some(header.slice_ref(rest)), payload: data });
         }
-        // The marker 1 is accepted only in a header, because data without a schema often begins with a 1.
+        // The marker 1 is accepted only in a header, because data without a schema often begins
+        // with a 1.
         if data.first() != Some(&0) {
             return Err(no_schema());
         }
@@ -140,19 +151,26 @@ impl<'a> Framed<'a> {
 
     /// Calls `read` with the indexes of a Protobuf message, and its payload.
     #[inline]
-    pub(crate) fn with_message<T>(&self, read: impl FnOnce(&[i32], &'a [u8]) -> Result<T>) -> Result<T> {
+    pub(crate) fn with_message<T>(
+        &self,
+        read: impl FnOnce(&[i32], &'a [u8]) -> Result<T>,
+    ) -> Result<T> {
         let (mut payload, mut indexes) = (self.payload, [0; INDEXES_MAX]);
         let count = match &self.header {
             Some(header) => read_indexes(&mut &header[..], &mut indexes),
             None => read_indexes(&mut payload, &mut indexes),
         };
-        let invalid =
-            || Error::invalid_record("the message indexes after the schema id are truncated or invalid");
+        let invalid = || {
+            Error::invalid_record(
+                "the message indexes after the schema id are truncated or invalid",
+            )
+        };
         read(&indexes[..count.ok_or_else(invalid)?], payload)
     }
 }
 
-/// Reads the message indexes, and returns how many there are. A count of 0 stands for the path `[0]`.
+/// Reads the message indexes, and returns how many there are. A count of 0 stands for the path
+/// `[0]`.
 #[inline]
 fn read_indexes(bytes: &mut &[u8], indexes: &mut [i32]) -> Option<usize> {
     let mut next = || {

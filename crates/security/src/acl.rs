@@ -1,4 +1,5 @@
-//! Access control lists: [`AclBinding`], one rule, and [`AclFilter`], a query for rules. Kafka: `org.apache.kafka.common.acl`.
+//! Access control lists: [`AclBinding`], one rule, and [`AclFilter`], a query for rules. Kafka:
+//! `org.apache.kafka.common.acl`.
 
 use std::fmt;
 
@@ -197,7 +198,11 @@ pub struct AclBinding {
 
 impl AclBinding {
     /// Allows an operation from all hosts. `principal` has the form `User:NAME`.
-    pub fn allow(principal: impl Into<String>, operation: AclOperation, pattern: ResourcePattern) -> Self {
+    pub fn allow(
+        principal: impl Into<String>,
+        operation: AclOperation,
+        pattern: ResourcePattern,
+    ) -> Self {
         Self {
             pattern,
             principal: principal.into(),
@@ -208,7 +213,11 @@ impl AclBinding {
     }
 
     /// Denies an operation from all hosts.
-    pub fn deny(principal: impl Into<String>, operation: AclOperation, pattern: ResourcePattern) -> Self {
+    pub fn deny(
+        principal: impl Into<String>,
+        operation: AclOperation,
+        pattern: ResourcePattern,
+    ) -> Self {
         Self { permission: AclPermission::Deny, ..Self::allow(principal, operation, pattern) }
     }
 
@@ -225,12 +234,14 @@ impl fmt::Display for AclBinding {
         let ResourcePattern { resource_type, name, pattern_type } = pattern;
         write!(
             f,
-            "{permission} {principal} from {host} {operation} on {resource_type} {name} ({pattern_type})"
+            "{permission} {principal} from {host} {operation} on {resource_type} {name} \
+             ({pattern_type})"
         )
     }
 }
 
-/// Selects ACLs. The default selects all of them; each field that is set must be equal to that of the ACL.
+/// Selects ACLs. The default selects all of them; each field that is set must be equal to that of
+/// the ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AclFilter {
     /// The kind of the resources.
@@ -252,11 +263,16 @@ pub struct AclFilter {
 impl AclFilter {
     /// Whether the filter selects `acl`.
     pub fn matches(&self, acl: &AclBinding) -> bool {
-        let is_equal =
-            |wanted: &Option<String>, text: &str| wanted.as_ref().is_none_or(|wanted| wanted == text);
+        let is_equal = |wanted: &Option<String>, text: &str| {
+            wanted.as_ref().is_none_or(|wanted| wanted == text)
+        };
         let has_name = match self.pattern_type {
-            PatternType::Match => self.name.as_ref().is_none_or(|name| acl.pattern.applies_to(name)),
-            other => other.matches(acl.pattern.pattern_type) && is_equal(&self.name, &acl.pattern.name),
+            PatternType::Match => {
+                self.name.as_ref().is_none_or(|name| acl.pattern.applies_to(name))
+            }
+            other => {
+                other.matches(acl.pattern.pattern_type) && is_equal(&self.name, &acl.pattern.name)
+            }
         };
         has_name
             && self.resource_type.matches(acl.pattern.resource_type)
@@ -277,6 +293,12 @@ impl From<ResourcePattern> for AclFilter {
 /// Selects exactly this ACL.
 impl From<AclBinding> for AclFilter {
     fn from(AclBinding { pattern, principal, host, operation, permission }: AclBinding) -> Self {
-        Self { principal: Some(principal), host: Some(host), operation, permission, ..pattern.into() }
+        Self {
+            principal: Some(principal),
+            host: Some(host),
+            operation,
+            permission,
+            ..pattern.into()
+        }
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::secret::Secret;
 
-/// The address of a cluster and a login, with the names of Java's client. An embedded cluster hands them out.
+/// The address of a cluster and a login, with the names of Java's client. An embedded cluster hands
+/// them out.
 ///
 /// Pass them wherever Milena's clients take a cluster. `Debug` hides the values.
 #[derive(Debug, Clone, Default)]

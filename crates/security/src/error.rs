@@ -5,7 +5,8 @@ use std::fmt::Display;
 /// A value or a [`SecurityError`].
 pub type Result<T> = std::result::Result<T, SecurityError>;
 
-/// A setting, a key or a message is invalid, or a login has failed. The text never contains a secret.
+/// A setting, a key or a message is invalid, or a login has failed. The text never contains a
+/// secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct SecurityError {
@@ -30,7 +31,8 @@ impl SecurityError {
         self.is_retriable
     }
 
-    /// Adds a sentence that only a Rust programmer can follow. It is not part of the text: the client's error has it as its advice.
+    /// Adds a sentence that only a Rust programmer can follow. It is not part of the text: the
+    /// client's error has it as its advice.
     #[must_use]
     pub fn with_api_advice(self, sentence: &'static str) -> Self {
         Self { api_advice: Some(sentence), ..self }

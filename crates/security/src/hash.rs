@@ -1,4 +1,5 @@
-//! SHA-2, HMAC, PBKDF2 and random bytes. They do not use the provider of TLS, so SASL works on every CPU.
+//! SHA-2, HMAC, PBKDF2 and random bytes. They do not use the provider of TLS, so SASL works on
+//! every CPU.
 
 use hmac::{Hmac, KeyInit, Mac};
 use rand::distr::{Alphanumeric, SampleString};
@@ -44,7 +45,8 @@ impl Hash {
         }
     }
 
-    /// Derives a key from a password (RFC 8018). It takes milliseconds, so call it on a blocking thread.
+    /// Derives a key from a password (RFC 8018). It takes milliseconds, so call it on a blocking
+    /// thread.
     pub fn pbkdf2(self, password: &[u8], salt: &[u8], iterations: u32) -> SecretBytes {
         let mut key = vec![0; self.size()];
         match self {

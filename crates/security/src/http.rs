@@ -1,6 +1,8 @@
-//! The HTTP/1.1 client, on hyper: one request per connection, no redirects, and a SOCKS5 proxy or that of `HTTPS_PROXY`.
+//! The HTTP/1.1 client, on hyper: one request per connection, no redirects, and a SOCKS5 proxy or
+//! that of `HTTPS_PROXY`.
 //!
-//! Requests and responses contain secrets. hyper logs none of their bytes; ureq logs all of them at TRACE.
+//! Requests and responses contain secrets. hyper logs none of their bytes; ureq logs all of them at
+//! TRACE.
 
 use std::env;
 use std::error::Error;
@@ -53,7 +55,8 @@ pub struct HttpResponse {
 pub struct HttpRequest<'a> {
     /// The method, such as `GET`.
     pub method: &'a str,
-    /// A path with a query, which is appended to the client's URL. It is empty, or begins with a slash.
+    /// A path with a query, which is appended to the client's URL. It is empty, or begins with a
+    /// slash.
     pub path: &'a str,
     /// The names and values of more headers.
     pub headers: &'a [(&'static str, Secret)],
@@ -83,12 +86,14 @@ pub struct HttpClient {
     ssl_settings_place: SslSettingsPlace,
     proxy: Option<HttpProxy>,
     connect_timeout: Duration,
-    /// One limit for all steps after the connect, so that a server cannot hold the caller by sending single bytes.
+    /// One limit for all steps after the connect, so that a server cannot hold the caller by
+    /// sending single bytes.
     read_timeout: Duration,
 }
 
 impl HttpClient {
-    /// Parses the URL. For `https:` it reads the certificates of `ssl`, and the variables `HTTPS_PROXY` and `NO_PROXY`.
+    /// Parses the URL. For `https:` it reads the certificates of `ssl`, and the variables
+    /// `HTTPS_PROXY` and `NO_PROXY`.
     ///
     /// # Errors
     /// The URL, the proxy or a certificate is invalid.
@@ -98,8 +103,11 @@ impl HttpClient {
         connect_timeout: Duration,
         read_timeout: Duration,
     ) -> Result<Self> {
-        let invalid =
-            || SecurityError::new("invalid URL: expected https://HOST/PATH, http://HOST/PATH or file:PATH");
+        let invalid = || {
+            SecurityError::new(
+                "invalid URL: expected https://HOST/PATH, http://HOST/PATH or file:PATH",
+            )
+        };
         let url: Uri = url.trim().parse().map_err(|_| invalid())?;
         let (tls, default_port) = match url.scheme_str() {
             Some("https") => {
@@ -127,7 +135,8 @@ impl HttpClient {
         })
     }
 
-    /// Sends all requests through this SOCKS5 proxy, which resolves the host of the URL. `HTTPS_PROXY` and `NO_PROXY` then have no effect.
+    /// Sends all requests through this SOCKS5 proxy, which resolves the host of the URL.
+    /// `HTTPS_PROXY` and `NO_PROXY` then have no effect.
     #[must_use]
     pub fn with_socks5_proxy(self, host: &str, port: u16) -> Self {
         Self { proxy: Some(HttpProxy::Socks5(host.to_owned(), port)), ..self }
@@ -138,7 +147,8 @@ impl HttpClient {
         &self.authority
     }
 
-    /// Whether others in the network can read and change the requests: the URL has `http:`, and the host is not on loopback.
+    /// Whether others in the network can read and change the requests: the URL has `http:`, and the
+    /// host is not on loopback.
     pub fn is_exposed(&self) -> bool {
         self.tls.is_none() && !is_loopback(&self.host)
     }
@@ -155,7 +165,11 @@ impl HttpClient {
     ///
     /// # Errors
     /// See [`get`](Self::get).
-    pub fn post_form(&self, fields: &[(&str, &str)], authorization: Option<&Secret>) -> Result<HttpResponse> {
+    pub fn post_form(
+        &self,
+        fields: &[(&str, &str)],
+        authorization: Option<&Secret>,
+    ) -> Result<HttpResponse> {
         let mut headers = vec![("Content-Type", "application/x-www-form-urlencoded".into())];
         headers.extend(authorization.map(|value| ("Authorization", value.clone())));
         self.send_blocking("POST", &headers, encode_form(fields).as_ref())
@@ -168,15 +182,17 @@ impl HttpClient {
         headers: &[(&'static str, Secret)],
         body: &[u8],
     ) -> Result<HttpResponse> {
-        let request = HttpRequest { method, path: "", headers, body, response_bytes_max: MAX_RESPONSE_SIZE };
+        let request =
+            HttpRequest { method, path: "", headers, body, response_bytes_max: MAX_RESPONSE_SIZE };
         let run = || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.map_err(|error| self.failure(&error))?.block_on(self.send(request))
         };
         let failure = |text: &str| self.failure(&io::Error::other(text));
         let response = std::thread::scope(|scope| {
-            let thread =
-                std::thread::Builder::new().spawn_scoped(scope, run).map_err(|error| self.failure(&error))?;
+            let thread = std::thread::Builder::new()
+                .spawn_scoped(scope, run)
+                .map_err(|error| self.failure(&error))?;
             thread.join().map_err(|_| failure("its thread has panicked"))?
         })?;
         if !response.is_complete {
@@ -210,7 +226,9 @@ impl HttpClient {
         }
         let body = Full::new(Bytes::from_owner(SecretBytes::new(request.body.to_vec())));
         let built = builder.body(body).map_err(|error| self.failure(&error))?;
-        self.transfer(built, request.response_bytes_max).await.map_err(|error| self.failure(&*error))
+        self.transfer(built, request.response_bytes_max)
+            .await
+            .map_err(|error| self.failure(&*error))
     }
 
     fn failure(&self, error: &(dyn Error + 'static)) -> SecurityError {
@@ -232,8 +250,12 @@ impl HttpClient {
         let response = async {
             let mut stream: Box<dyn Stream> = match &self.proxy {
                 None => Box::new(socket),
-                Some(HttpProxy::Connect(proxy)) => self.open_tunnel(Box::new(socket), proxy).await?,
-                Some(HttpProxy::Socks5(..)) => Box::new(socks::connect(socket, &self.host, self.port).await?),
+                Some(HttpProxy::Connect(proxy)) => {
+                    self.open_tunnel(Box::new(socket), proxy).await?
+                }
+                Some(HttpProxy::Socks5(..)) => {
+                    Box::new(socks::connect(socket, &self.host, self.port).await?)
+                }
             };
             if let Some(config) = &self.tls {
                 let connector = TlsConnector::from(Arc::clone(config));
@@ -265,7 +287,11 @@ impl HttpClient {
         Err(last_error)
     }
 
-    async fn open_tunnel(&self, stream: Box<dyn Stream>, proxy: &Intercept) -> HttpResult<Box<dyn Stream>> {
+    async fn open_tunnel(
+        &self,
+        stream: Box<dyn Stream>,
+        proxy: &Intercept,
+    ) -> HttpResult<Box<dyn Stream>> {
         let host = if self.host.contains(':') { &format!("[{}]", self.host) } else { &self.host };
         let address = format!("{host}:{}", self.port);
         let mut request = Request::connect(&address).header(header::HOST, &address);
@@ -274,7 +300,11 @@ impl HttpClient {
         }
         let response = exchange(stream, request.body(Full::default())?).await?;
         if !response.status().is_success() {
-            return Err(format!("the proxy refused the connection with HTTP {}", response.status()).into());
+            return Err(format!(
+                "the proxy refused the connection with HTTP {}",
+                response.status()
+            )
+            .into());
         }
         Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await?)))
     }
@@ -291,29 +321,34 @@ fn host_and_port(url: &Uri, default_port: u16) -> Option<(&str, u16)> {
 }
 
 fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// Returns the proxy for a URL. Only `https:` URLs use one, because a proxy could read the credentials in plain HTTP. An error omits the
-/// proxy's URL, which can contain a password.
+/// Returns the proxy for a URL. Only `https:` URLs use one, because a proxy could read the
+/// credentials in plain HTTP. An error omits the proxy's URL, which can contain a password.
 fn proxy_for(url: &Uri) -> Result<Option<Intercept>> {
     let value = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let variable = |name: &str| value(name).or_else(|| value(&name.to_lowercase()));
     let Some(address) = variable("HTTPS_PROXY") else { return Ok(None) };
     let exceptions = variable("NO_PROXY").unwrap_or_default();
-    let through = |proxy: &str| Matcher::builder().https(proxy).no(&exceptions).build().intercept(url);
-    // The matcher ignores an address that it cannot read. So it is given a valid placeholder to find out whether the URL needs a proxy.
+    let through =
+        |proxy: &str| Matcher::builder().https(proxy).no(&exceptions).build().intercept(url);
+    // The matcher ignores an address that it cannot read. So it is given a valid placeholder to
+    // find out whether the URL needs a proxy.
     if through("http://localhost").is_none() {
         return Ok(None);
     }
     match through(&address) {
         Some(proxy)
-            if proxy.uri().scheme_str() == Some("http") && host_and_port(proxy.uri(), 80).is_some() =>
+            if proxy.uri().scheme_str() == Some("http")
+                && host_and_port(proxy.uri(), 80).is_some() =>
         {
             Ok(Some(proxy))
         }
         _ => bail!(
-            "HTTPS_PROXY is not supported: use http://HOST:PORT, or add the host of this URL to NO_PROXY"
+            "HTTPS_PROXY is not supported: use http://HOST:PORT, or add the host of this URL to \
+             NO_PROXY"
         ),
     }
 }
@@ -334,7 +369,8 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
         .iter()
         .any(|name| response.headers().contains_key(name));
     let is_end = |error: &io::Error| !has_length && error.kind() == io::ErrorKind::UnexpectedEof;
-    // Collect the parts separately, because a growing buffer would leave copies of a token in freed memory.
+    // Collect the parts separately, because a growing buffer would leave copies of a token in freed
+    // memory.
     let (mut parts, mut size) = (Vec::new(), 0);
     while let Some(frame) = response.frame().await {
         let data = match frame {
@@ -355,7 +391,9 @@ async fn read_body(mut response: Response<Incoming>, bytes_max: usize) -> HttpRe
 /// An error of TLS is final. All others are retriable.
 fn explain(error: &(dyn Error + 'static)) -> SecurityError {
     causes(error).find_map(|cause| tls::explain(cause.downcast_ref()?)).unwrap_or_else(|| {
-        SecurityError::retriable(causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": "))
+        SecurityError::retriable(
+            causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": "),
+        )
     })
 }
 
@@ -369,7 +407,8 @@ mod tests {
 
     #[test]
     fn urls_are_parsed() {
-        let parse = |url| HttpClient::new(url, &SslSettings::default(), Duration::ZERO, Duration::ZERO);
+        let parse =
+            |url| HttpClient::new(url, &SslSettings::default(), Duration::ZERO, Duration::ZERO);
         for (url, parts) in [
             ("http://a", ("a", 80, "/")),
             ("HTTP://a?x=1", ("a", 80, "/?x=1")),
@@ -378,9 +417,15 @@ mod tests {
             let client = parse(url).unwrap();
             assert_eq!((client.host.as_str(), client.port, client.target.expose().as_str()), parts);
         }
-        for url in
-            ["a/b", "ftp://a", "http://", "http://u:p@a", "http://a:1@a", "http://a:99999", "http://a/b\r\nc"]
-        {
+        for url in [
+            "a/b",
+            "ftp://a",
+            "http://",
+            "http://u:p@a",
+            "http://a:1@a",
+            "http://a:99999",
+            "http://a/b\r\nc",
+        ] {
             assert!(parse(url).is_err(), "{url}");
         }
     }

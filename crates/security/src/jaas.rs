@@ -1,4 +1,5 @@
-//! Parses sasl.jaas.config, and Java's JAAS files. The text contains passwords, so an error has the position and never the text.
+//! Parses sasl.jaas.config, and Java's JAAS files. The text contains passwords, so an error has the
+//! position and never the text.
 //!
 //! Kafka: `JaasConfig`. Java: `ConfigFile`.
 
@@ -56,7 +57,8 @@ impl LoginModule {
     /// Checks that the caller has removed all options. `known` lists the valid ones for the error.
     ///
     /// # Errors
-    /// An option is left. Its key could be a part of a password without quotes, so the error has only its position.
+    /// An option is left. Its key could be a part of a password without quotes, so the error has
+    /// only its position.
     pub fn reject_other_options(&self, known: &str) -> Result<()> {
         match self.options.keys().filter_map(|key| self.positions.get(key)).min() {
             Some(position) => Err(SecurityError::new(format!(
@@ -78,7 +80,8 @@ pub struct FileModule {
     pub text: Secret,
 }
 
-/// Returns the modules of a file for `java.security.auth.login.config`, in their order. Its entries have the form `NAME { MODULES };`.
+/// Returns the modules of a file for `java.security.auth.login.config`, in their order. Its entries
+/// have the form `NAME { MODULES };`.
 ///
 /// # Errors
 /// The syntax is invalid.
@@ -113,7 +116,10 @@ struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     fn expected(&self, what: &str) -> SecurityError {
-        SecurityError::new(format!("invalid {}: expected {what} at character {}", self.source, self.position))
+        SecurityError::new(format!(
+            "invalid {}: expected {what} at character {}",
+            self.source, self.position
+        ))
     }
 
     fn advance(&mut self, bytes: usize) -> &'a str {
@@ -130,7 +136,8 @@ impl<'a> Scanner<'a> {
             if self.rest.starts_with("//") {
                 self.advance(self.rest.find('\n').unwrap_or(self.rest.len()));
             } else if let Some(comment) = self.rest.strip_prefix("/*") {
-                let length = comment.find("*/").ok_or_else(|| self.expected("`*/` for the comment"))?;
+                let length =
+                    comment.find("*/").ok_or_else(|| self.expected("`*/` for the comment"))?;
                 self.advance(length + "/**/".len());
             } else {
                 return Ok(());
@@ -200,7 +207,8 @@ fn unescape(text: &str) -> Secret {
             Some('v') => '\x0b',
             Some(first @ '0'..='7') => {
                 let more = std::iter::from_fn(|| chars.next_if(|c| c.is_digit(8)));
-                let digits = std::iter::once(first).chain(more.take(if first <= '3' { 2 } else { 1 }));
+                let digits =
+                    std::iter::once(first).chain(more.take(if first <= '3' { 2 } else { 1 }));
                 char::from(digits.fold(0, |code, digit| code * 8 + (digit as u8 - b'0')))
             }
             Some(other) => other,

@@ -1,4 +1,5 @@
-//! JSON Web Tokens (RFC 7519) as a client needs them: it signs its assertions, and reads the expiry of its tokens.
+//! JSON Web Tokens (RFC 7519) as a client needs them: it signs its assertions, and reads the expiry
+//! of its tokens.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde_json::Value;
@@ -6,7 +7,8 @@ use serde_json::Value;
 use crate::error::{Result, bail};
 use crate::secret::Secret;
 
-/// Returns the claims of a token, without a check of its signature. Returns `None` if the token is not a JWT.
+/// Returns the claims of a token, without a check of its signature. Returns `None` if the token is
+/// not a JWT.
 pub fn unverified_claims(token: &Secret) -> Option<Value> {
     let (_, claims) = token.expose().rsplit_once('.')?.0.split_once('.')?;
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims.trim_end_matches('=')).ok()?).ok()
@@ -19,11 +21,15 @@ pub fn unverified_claims(token: &Secret) -> Option<Value> {
 pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) -> Result<Secret> {
     let (scheme, needed) = match header["alg"].as_str() {
         Some("RS256") => (rustls::SignatureScheme::RSA_PKCS1_SHA256, "RS256 needs an RSA key"),
-        Some("ES256") => (rustls::SignatureScheme::ECDSA_NISTP256_SHA256, "ES256 needs a P-256 key"),
+        Some("ES256") => {
+            (rustls::SignatureScheme::ECDSA_NISTP256_SHA256, "ES256 needs a P-256 key")
+        }
         _ => bail!("cannot sign the JWT: use the algorithm RS256 or ES256"),
     };
-    let input = [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-    let mut signature = key.choose_scheme(&[scheme]).and_then(|signer| signer.sign(input.as_bytes()).ok());
+    let input =
+        [header, claims].map(|part| BASE64_URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    let mut signature =
+        key.choose_scheme(&[scheme]).and_then(|signer| signer.sign(input.as_bytes()).ok());
     if header["alg"] == "ES256" {
         signature = signature.as_deref().and_then(fixed_size_signature);
     }
@@ -32,7 +38,8 @@ pub fn sign(header: &Value, claims: &Value, key: &dyn rustls::sign::SigningKey) 
     Ok(Secret::new([&input, ".", signature.expose()].concat()))
 }
 
-/// Converts an ECDSA signature from DER, which TLS uses, to the two numbers of 32 bytes that a JWT needs (RFC 7518).
+/// Converts an ECDSA signature from DER, which TLS uses, to the two numbers of 32 bytes that a JWT
+/// needs (RFC 7518).
 fn fixed_size_signature(der: &[u8]) -> Option<Vec<u8>> {
     use der::Decode;
     use der::asn1::UintRef;

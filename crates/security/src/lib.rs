@@ -1,7 +1,8 @@
 //! TLS, SASL and ACLs for Milena's client and broker. The callers need no async runtime.
 //!
-//! Start with [`tls`] for the `ssl.*` settings, [`sasl`] for the messages of each mechanism, and [`login`] for the sources of a
-//! client's tokens. What only a broker needs is in `milena-server-security`.
+//! Start with [`tls`] for the `ssl.*` settings, [`sasl`] for the messages of each mechanism, and
+//! [`login`] for the sources of a client's tokens. What only a broker needs is in
+//! `milena-server-security`.
 //!
 //! Passwords, keys and tokens are [`Secret`]s. No error text contains a part of one.
 

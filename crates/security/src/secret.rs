@@ -23,7 +23,8 @@ impl<T: Zeroize> Secret<T> {
         Self(Zeroizing::new(value))
     }
 
-    /// Returns the value. Join secrets with `concat`: `format!` leaves copies behind when its buffer grows.
+    /// Returns the value. Join secrets with `concat`: `format!` leaves copies behind when its
+    /// buffer grows.
     pub fn expose(&self) -> &T {
         &self.0
     }
@@ -35,7 +36,8 @@ impl SecretBytes {
     /// # Errors
     /// The file cannot be read.
     pub fn read(path: &Path) -> Result<Self> {
-        let unreadable = |error| SecurityError::new(format!("cannot read `{}`: {error}", path.display()));
+        let unreadable =
+            |error| SecurityError::new(format!("cannot read `{}`: {error}", path.display()));
         std::fs::read(path).map(Self::new).map_err(unreadable)
     }
 }

@@ -6,7 +6,8 @@ use tokio::net::TcpStream;
 use tokio_socks::Error;
 use tokio_socks::tcp::Socks5Stream;
 
-/// Asks the proxy at the other end of `socket` to connect to a host, and returns the socket when it leads there. The proxy resolves the name.
+/// Asks the proxy at the other end of `socket` to connect to a host, and returns the socket when it
+/// leads there. The proxy resolves the name.
 ///
 /// This has no timeout of its own.
 ///
@@ -22,18 +23,27 @@ pub async fn connect(socket: TcpStream, host: &str, port: u16) -> io::Result<Tcp
             (
                 ErrorKind::ConnectionRefused,
                 format!(
-                    "it closed the connection, so it probably cannot resolve `{host}` or reach port {port} there"
+                    "it closed the connection, so it probably cannot resolve `{host}` or reach \
+                     port {port} there"
                 ),
             )
         }
         Err(Error::Io(error)) => return Err(error),
-        Err(Error::InvalidResponseVersion) => (ErrorKind::InvalidData, "it does not speak SOCKS5".to_owned()),
-        Err(Error::NoAcceptableAuthMethods | Error::UnknownAuthMethod | Error::AuthorizationRequired) => {
-            (ErrorKind::InvalidData, "it requires a login, which this client does not support".to_owned())
+        Err(Error::InvalidResponseVersion) => {
+            (ErrorKind::InvalidData, "it does not speak SOCKS5".to_owned())
         }
-        Err(error) => {
-            (ErrorKind::ConnectionRefused, format!("it cannot connect to `{host}`, port {port}: {error}"))
-        }
+        Err(
+            Error::NoAcceptableAuthMethods
+            | Error::UnknownAuthMethod
+            | Error::AuthorizationRequired,
+        ) => (
+            ErrorKind::InvalidData,
+            "it requires a login, which this client does not support".to_owned(),
+        ),
+        Err(error) => (
+            ErrorKind::ConnectionRefused,
+            format!("it cannot connect to `{host}`, port {port}: {error}"),
+        ),
     };
     Err(io::Error::new(kind, reason))
 }

@@ -9,12 +9,18 @@ use crate::secret::Secret;
 /// Returns the path of a `file:` URL, or `None` for other URLs.
 pub fn file_of(url: &str) -> Option<PathBuf> {
     let path = url.trim().strip_prefix("file:")?;
-    Some(percent_decode_str(path.strip_prefix("//").unwrap_or(path)).decode_utf8_lossy().as_ref().into())
+    Some(
+        percent_decode_str(path.strip_prefix("//").unwrap_or(path))
+            .decode_utf8_lossy()
+            .as_ref()
+            .into(),
+    )
 }
 
 /// Escapes all but the unreserved characters of RFC 3986.
 pub fn url_encode(text: &str) -> Secret {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     Secret::new(utf8_percent_encode(text, ESCAPED).collect::<Vec<_>>().concat())
 }
 

@@ -36,9 +36,11 @@ pub enum LoginStep {
     Respond(Frame),
     /// Send this token after its length, without a response header (SaslHandshake version 0).
     SendBare(Bytes),
-    /// Run the check on a blocking thread, and pass its outcome to [`SaslServerAuthenticator::resume`].
+    /// Run the check on a blocking thread, and pass its outcome to
+    /// [`SaslServerAuthenticator::resume`].
     Check(SlowCheck),
-    /// Wait for `connection.failed.authentication.delay.ms`, send the response, and close the connection.
+    /// Wait for `connection.failed.authentication.delay.ms`, send the response, and close the
+    /// connection.
     Fail {
         /// `None` if the client's version has no error responses.
         response: Option<Frame>,
@@ -88,7 +90,8 @@ impl SaslServerAuthenticator {
         Self { config, state: LoginState::Handshake { allows_api_versions: true }, session: None }
     }
 
-    /// Returns the user, unless a login is under way or has failed. The user of a connection never changes.
+    /// Returns the user, unless a login is under way or has failed. The user of a connection never
+    /// changes.
     pub fn user(&self) -> Option<&str> {
         let session = self.session.as_ref().filter(|_| matches!(self.state, LoginState::Complete));
         session.map(|session| session.user.as_str())
@@ -112,7 +115,9 @@ impl SaslServerAuthenticator {
             LoginState::Handshake { allows_api_versions } => {
                 self.receive_handshake(frame, allows_api_versions)
             }
-            LoginState::Token { attempt, exchange } => self.receive_token(frame, attempt, exchange, context),
+            LoginState::Token { attempt, exchange } => {
+                self.receive_token(frame, attempt, exchange, context)
+            }
             LoginState::Complete => self.receive_request(frame, context.now),
             LoginState::Checking(_) | LoginState::Failed => Err("the login has failed".to_owned()),
         };
@@ -134,14 +139,25 @@ impl SaslServerAuthenticator {
         if frame.starts_with(&[0, ApiKey::SaslHandshake as u8, 0, 1]) {
             return self.receive_handshake(frame, false);
         }
-        if self.session.as_ref().and_then(|session| session.expires_at).is_some_and(|end| now >= end) {
-            return Err("the session has expired, and the client has not logged in again".to_owned());
+        if self
+            .session
+            .as_ref()
+            .and_then(|session| session.expires_at)
+            .is_some_and(|end| now >= end)
+        {
+            return Err(
+                "the session has expired, and the client has not logged in again".to_owned()
+            );
         }
         self.state = LoginState::Complete;
         Ok(LoginStep::Serve)
     }
 
-    fn receive_handshake(&mut self, frame: &Bytes, allows_api_versions: bool) -> Result<LoginStep, String> {
+    fn receive_handshake(
+        &mut self,
+        frame: &Bytes,
+        allows_api_versions: bool,
+    ) -> Result<LoginStep, String> {
         let (head, body) = split_request(frame)?;
         if allows_api_versions && head.api() == Some(ApiKey::ApiVersions) {
             // After UNSUPPORTED_VERSION, the client asks again with a lower version (KIP-511).
@@ -155,16 +171,20 @@ impl SaslServerAuthenticator {
         let respond = |error_code, mechanisms| {
             encode(ApiKey::SaslHandshake, &head, &SaslHandshakeResponse { error_code, mechanisms })
         };
-        let Some(chosen) = enabled.iter().find(|enabled| enabled.mechanism.name() == request.mechanism)
+        let Some(chosen) =
+            enabled.iter().find(|enabled| enabled.mechanism.name() == request.mechanism)
         else {
-            let reason =
-                format!("the client's SASL mechanism is not enabled: use {}", mechanisms.join(" or "));
+            let reason = format!(
+                "the client's SASL mechanism is not enabled: use {}",
+                mechanisms.join(" or ")
+            );
             let response = Some(respond(ErrorCode::UNSUPPORTED_SASL_MECHANISM, mechanisms)?);
             return Ok(LoginStep::Fail { response, reason });
         };
         let response = respond(ErrorCode::NONE, mechanisms)?;
         let head = Some(head).filter(|head| head.api_version > 0);
-        let attempt = LoginAttempt { mechanism: chosen.mechanism, max_session: chosen.max_session, head };
+        let attempt =
+            LoginAttempt { mechanism: chosen.mechanism, max_session: chosen.max_session, head };
         self.state = LoginState::Token { attempt, exchange: chosen.start.clone() };
         Ok(LoginStep::Respond(response))
     }
@@ -176,7 +196,8 @@ impl SaslServerAuthenticator {
         exchange: SaslExchange,
         context: &LoginContext<'_>,
     ) -> Result<LoginStep, String> {
-        if let Some(session) = self.session.as_ref().filter(|session| session.mechanism != attempt.mechanism)
+        if let Some(session) =
+            self.session.as_ref().filter(|session| session.mechanism != attempt.mechanism)
         {
             let (old, new) = (session.mechanism.name(), attempt.mechanism.name());
             return Err(format!("the client logged in with {old}, and cannot change to {new}"));
@@ -184,7 +205,8 @@ impl SaslServerAuthenticator {
         let mut token = frame.clone();
         if attempt.head.is_some() {
             let (head, body) = split_request(frame)?;
-            token = decode::<SaslAuthenticateRequest>(ApiKey::SaslAuthenticate, &head, body)?.auth_bytes;
+            token = decode::<SaslAuthenticateRequest>(ApiKey::SaslAuthenticate, &head, body)?
+                .auth_bytes;
             attempt.head = Some(head);
         }
         self.advance(attempt, exchange.evaluate(&token, context), context)
@@ -208,17 +230,22 @@ impl SaslServerAuthenticator {
                 Ok(step)
             }
             Ok(SaslProgress::Done { user, token, expires_at_ms }) => {
-                if let Some(session) = self.session.as_ref().filter(|session| session.user != user) {
+                if let Some(session) = self.session.as_ref().filter(|session| session.user != user)
+                {
                     let message = format!(
-                        "Cannot change principals during re-authentication from User:{} to User:{user}",
+                        "Cannot change principals during re-authentication from User:{} to \
+                         User:{user}",
                         session.user
                     );
                     return attempt.fail(&message, &message);
                 }
                 let time_left = |end: i64| {
-                    Duration::from_millis(end.saturating_sub(context.now_ms).try_into().unwrap_or(0))
+                    Duration::from_millis(
+                        end.saturating_sub(context.now_ms).try_into().unwrap_or(0),
+                    )
                 };
-                let lifetime = expires_at_ms.map(time_left).into_iter().chain(attempt.max_session).min();
+                let lifetime =
+                    expires_at_ms.map(time_left).into_iter().chain(attempt.max_session).min();
                 let step = attempt.respond(token, lifetime)?;
                 let expires_at = lifetime.and_then(|lifetime| context.now.checked_add(lifetime));
                 self.session = Some(SaslSession { user, mechanism: attempt.mechanism, expires_at });
@@ -234,9 +261,10 @@ impl LoginAttempt {
         let Some(head) = &self.head else { return Ok(LoginStep::SendBare(auth_bytes)) };
         // 0 would mean that the session never ends. Version 0 has no such field.
         let lifetime = lifetime.filter(|_| head.api_version > 0);
-        let session_lifetime_ms =
-            lifetime.map_or(0, |lifetime| lifetime.as_millis().max(1).try_into().unwrap_or(i64::MAX));
-        let response = SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..Default::default() };
+        let session_lifetime_ms = lifetime
+            .map_or(0, |lifetime| lifetime.as_millis().max(1).try_into().unwrap_or(i64::MAX));
+        let response =
+            SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..Default::default() };
         encode(ApiKey::SaslAuthenticate, head, &response).map(LoginStep::Respond)
     }
 
@@ -246,8 +274,11 @@ impl LoginAttempt {
             error_message: Some(message.to_owned()),
             ..Default::default()
         };
-        let response =
-            self.head.as_ref().map(|head| encode(ApiKey::SaslAuthenticate, head, &response)).transpose()?;
+        let response = self
+            .head
+            .as_ref()
+            .map(|head| encode(ApiKey::SaslAuthenticate, head, &response))
+            .transpose()?;
         Ok(LoginStep::Fail {
             response,
             reason: format!("the login with {} failed: {reason}", self.mechanism.name()),
@@ -257,20 +288,26 @@ impl LoginAttempt {
 
 fn split_request(frame: &Bytes) -> Result<(RequestHead, Decoder), String> {
     let mut decoder = Decoder::new(frame.clone());
-    let head =
-        decode_request_head(&mut decoder).map_err(|error| format!("invalid request header: {error}"))?;
+    let head = decode_request_head(&mut decoder)
+        .map_err(|error| format!("invalid request header: {error}"))?;
     Ok((head, decoder))
 }
 
-fn decode<M: Message>(expected: ApiKey, head: &RequestHead, mut body: Decoder) -> Result<M, String> {
+fn decode<M: Message>(
+    expected: ApiKey,
+    head: &RequestHead,
+    mut body: Decoder,
+) -> Result<M, String> {
     let name = expected.name();
     if head.supported() != Some(expected) {
         let received = head.supported().map_or("an unknown request", ApiKey::name);
         return Err(format!(
-            "received {received} before the login, but expected {name}: check the client's security.protocol"
+            "received {received} before the login, but expected {name}: check the client's \
+             security.protocol"
         ));
     }
-    M::decode(&mut body, head.api_version).map_err(|error| format!("malformed {name} request: {error}"))
+    M::decode(&mut body, head.api_version)
+        .map_err(|error| format!("malformed {name} request: {error}"))
 }
 
 fn encode(api: ApiKey, head: &RequestHead, response: &impl Message) -> Result<Frame, String> {

@@ -8,8 +8,9 @@ use milena_security::hash::random_bytes;
 use milena_security::tls::{new_p256_key, signing_key};
 use milena_security::{Result, Secret, SecurityError, bail};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyIdMethod, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyIdMethod, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData,
+    SignatureAlgorithm,
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -18,7 +19,8 @@ use rustls::sign::Signer;
 const DAY: Duration = Duration::from_hours(24);
 const VALID_DAYS: u32 = 3_650;
 
-/// A CA whose key exists only in memory. Its certificates have P-256 keys, and work for brokers and for clients.
+/// A CA whose key exists only in memory. Its certificates have P-256 keys, and work for brokers and
+/// for clients.
 #[derive(Debug)]
 pub struct CertificateAuthority {
     issuer: Issuer<'static, P256Key>,
@@ -40,7 +42,8 @@ impl CertificateAuthority {
     /// # Errors
     /// If this build has no TLS for this CPU.
     pub fn new() -> Result<Self> {
-        // Give each CA a unique name. With equal names, a certificate of another CA would look like one with a bad signature.
+        // Give each CA a unique name. With equal names, a certificate of another CA would look like
+        // one with a bad signature.
         let subject = format!("CN=Milena test CA {:08x}", u32::from_le_bytes(random_bytes()));
         let mut params = params(&subject, &[], default_validity())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -55,8 +58,8 @@ impl CertificateAuthority {
         &self.certificate
     }
 
-    /// Issues a certificate for ten years. `subject` has its parts in the order of their encoding, such as `CN=client,O=Milena,C=CZ`.
-    /// `hosts` are names and IP addresses.
+    /// Issues a certificate for ten years. `subject` has its parts in the order of their encoding,
+    /// such as `CN=client,O=Milena,C=CZ`. `hosts` are names and IP addresses.
     ///
     /// # Errors
     /// If the subject or a host is invalid.
@@ -121,7 +124,8 @@ fn not_created(error: impl std::fmt::Display) -> SecurityError {
 }
 
 fn pem(label: &str, der: &[u8]) -> String {
-    let lines: Vec<Secret> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line).into()).collect();
+    let lines: Vec<Secret> =
+        der.chunks(48).map(|line| BASE64_STANDARD.encode(line).into()).collect();
     let mut parts = vec!["-----BEGIN ", label, "-----\n"];
     parts.extend(lines.iter().flat_map(|line| [line.expose(), "\n"]));
     parts.extend(["-----END ", label, "-----\n"]);
@@ -139,7 +143,8 @@ struct P256Key {
 impl P256Key {
     fn generate() -> Result<Self> {
         let private = new_p256_key()?;
-        let key = signing_key(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone())))?;
+        let key =
+            signing_key(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(private.expose().clone())))?;
         let signer = key.choose_scheme(&[SignatureScheme::ECDSA_NISTP256_SHA256]);
         let public_key = key.public_key().and_then(|key| key.last_chunk::<65>().copied());
         let (signer, public_key) = signer

@@ -8,7 +8,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
 
-/// Lets only CAs sign certificates. With rustls alone, a client whose own certificate is in the trust store could log in as any user.
+/// Lets only CAs sign certificates. With rustls alone, a client whose own certificate is in the
+/// trust store could log in as any user.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
     truststore: TrustStore,
@@ -25,7 +26,11 @@ impl ClientVerifier {
     ) -> Result<Self, SecurityError> {
         let mut all = RootCertStore::empty();
         trusted.iter().try_for_each(|certificate| all.add(certificate.clone())).map_err(invalid)?;
-        Ok(Self { truststore: TrustStore::new(trusted, provider), subjects: all.subjects(), is_required })
+        Ok(Self {
+            truststore: TrustStore::new(trusted, provider),
+            subjects: all.subjects(),
+            is_required,
+        })
     }
 }
 
@@ -82,7 +87,9 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use milena_security::tls::{Pem, SslSettings, explain_to_server, provider, server_name, signing_key};
+    use milena_security::tls::{
+        Pem, SslSettings, explain_to_server, provider, server_name, signing_key,
+    };
     use rustls::sign::{CertifiedKey, SingleCertAndKey};
     use rustls::time_provider::TimeProvider;
     use rustls::{ClientConnection, Connection, ServerConnection};
@@ -91,7 +98,8 @@ mod tests {
     use crate::server_tls::{ServerTls, SslClientAuth};
 
     fn read(name: &str) -> String {
-        let path = format!("{}/../security/tests/it/certificates/{name}", env!("CARGO_MANIFEST_DIR"));
+        let path =
+            format!("{}/../security/tests/it/certificates/{name}", env!("CARGO_MANIFEST_DIR"));
         std::fs::read_to_string(path).unwrap()
     }
 
@@ -124,7 +132,8 @@ mod tests {
         Arc::make_mut(&mut client).time_provider = Arc::new(In2096);
         Arc::make_mut(&mut server).time_provider = Arc::new(In2096);
         let client = ClientConnection::new(client, server_name("localhost").unwrap()).unwrap();
-        let mut ends: [Connection; 2] = [client.into(), ServerConnection::new(server).unwrap().into()];
+        let mut ends: [Connection; 2] =
+            [client.into(), ServerConnection::new(server).unwrap().into()];
         for sender in [0, 1, 0, 1] {
             let mut wire = VecDeque::new();
             while ends[sender].write_tls(&mut wire).unwrap() > 0 {}
@@ -135,7 +144,9 @@ mod tests {
                     .map_err(|error| explain_to_server(&io::Error::other(error)))?;
             }
         }
-        let [_, Connection::Server(server)] = ends else { unreachable!("the second end is the server") };
+        let [_, Connection::Server(server)] = ends else {
+            unreachable!("the second end is the server")
+        };
         assert!(!server.is_handshaking());
         Ok(tls.user_of(&server).unwrap())
     }
@@ -148,7 +159,11 @@ mod tests {
             for (chain, key, expected) in [
                 ("unusual/version-1.pem", "leaf.key", "a signature is wrong"),
                 ("version-1.pem", "leaf.key", "no trusted CA has signed it"),
-                ("unusual/version-1-of-user.pem", "unusual/p256.key", "`user` in its chain is not a CA"),
+                (
+                    "unusual/version-1-of-user.pem",
+                    "unusual/p256.key",
+                    "`user` in its chain is not a CA",
+                ),
             ] {
                 let error = user_of(chain, key, version).unwrap_err();
                 assert!(
@@ -162,7 +177,8 @@ mod tests {
     #[test]
     fn security_59_client_can_have_a_p521_or_pss_key() {
         for name in ["p521", "pss"] {
-            let user = user_of(&format!("unusual/{name}.pem"), &format!("unusual/{name}.key"), "TLSv1.3");
+            let user =
+                user_of(&format!("unusual/{name}.pem"), &format!("unusual/{name}.key"), "TLSv1.3");
             assert_eq!(user, Ok(Some(format!("CN={name}"))));
         }
     }
@@ -173,7 +189,8 @@ mod tests {
         for names in [vec!["not-a-ca"], vec!["not-a-ca", "intermediate"]] {
             let truststore = names.iter().copied().map(certificate).collect();
             let verifier = ClientVerifier::new(truststore, &provider().unwrap(), true).unwrap();
-            let accepts = |name: &str| verifier.verify_client_cert(&certificate(name), &[], in_2096).is_ok();
+            let accepts =
+                |name: &str| verifier.verify_client_cert(&certificate(name), &[], in_2096).is_ok();
             assert!(accepts("not-a-ca"));
             assert!(!accepts("forged"));
             assert_eq!(accepts("leaf"), names.contains(&"intermediate"));

@@ -17,7 +17,8 @@ use crate::jwt::{Jwt, decode_base64};
 /// Shortest time between two reads. Any client can cause a read with an unknown key id.
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The algorithms of RFC 7518 and RFC 8037, each with its key type or curve. HMAC is missing on purpose: the keys are public.
+/// The algorithms of RFC 7518 and RFC 8037, each with its key type or curve. HMAC is missing on
+/// purpose: the keys are public.
 const ALGORITHMS: [(&str, &str, SignatureScheme); 10] = [
     ("RS256", "RSA", SignatureScheme::RSA_PKCS1_SHA256),
     ("RS384", "RSA", SignatureScheme::RSA_PKCS1_SHA384),
@@ -46,14 +47,16 @@ struct JsonWebKey {
 }
 
 impl JsonWebKeySet {
-    /// Parses a JWKS. Skips keys that are not for signatures (`use`, `key_ops`), keys of unknown types, and breakable RSA keys.
+    /// Parses a JWKS. Skips keys that are not for signatures (`use`, `key_ops`), keys of unknown
+    /// types, and breakable RSA keys.
     ///
     /// # Errors
     /// If it is not a JSON object with an array `keys`.
     pub fn parse(json: &[u8]) -> Result<Self, SecurityError> {
         let set: Value = serde_json::from_slice(json)
             .map_err(|error| SecurityError::new(format!("invalid JSON: {error}")))?;
-        let keys = set["keys"].as_array().ok_or_else(|| SecurityError::new("it has no array `keys`"))?;
+        let keys =
+            set["keys"].as_array().ok_or_else(|| SecurityError::new("it has no array `keys`"))?;
         Ok(Self(keys.iter().filter_map(JsonWebKey::parse).collect()))
     }
 
@@ -69,19 +72,28 @@ impl JsonWebKeySet {
     /// If the algorithm is not supported, or no key of this set has made the signature.
     pub fn verify(&self, token: &Jwt<'_>) -> Result<(), SecurityError> {
         let unsupported = || {
-            SecurityError::new("the token is not signed with a supported algorithm, such as RS256 or ES256")
+            SecurityError::new(
+                "the token is not signed with a supported algorithm, such as RS256 or ES256",
+            )
         };
         let name = token.header.get("alg").and_then(Value::as_str);
-        let (name, kind, scheme) =
-            ALGORITHMS.into_iter().find(|(known, ..)| Some(*known) == name).ok_or_else(unsupported)?;
+        let (name, kind, scheme) = ALGORITHMS
+            .into_iter()
+            .find(|(known, ..)| Some(*known) == name)
+            .ok_or_else(unsupported)?;
         let mapping = provider()?.signature_verification_algorithms.mapping;
-        let (_, verifiers) = mapping.iter().find(|(known, _)| *known == scheme).ok_or_else(unsupported)?;
+        let (_, verifiers) =
+            mapping.iter().find(|(known, _)| *known == scheme).ok_or_else(unsupported)?;
         let verifier = verifiers.first().ok_or_else(unsupported)?;
-        let fits_no_key = || SecurityError::new("the token's signature does not match any key in the JWKS");
+        let fits_no_key =
+            || SecurityError::new("the token's signature does not match any key in the JWKS");
         let signature = if name.starts_with("ES") {
-            // RFC 7518 fixes the size of a signature. It is checked here because the conversion to DER drops leading zeros, which would let
-            // other sizes pass.
-            if !matches!((name, token.signature.len()), ("ES256", 64) | ("ES384", 96) | ("ES512", 132)) {
+            // RFC 7518 fixes the size of a signature. It is checked here because the conversion to
+            // DER drops leading zeros, which would let other sizes pass.
+            if !matches!(
+                (name, token.signature.len()),
+                ("ES256", 64) | ("ES384", 96) | ("ES512", 132)
+            ) {
                 return Err(fits_no_key());
             }
             let (r, s) = token.signature.split_at(token.signature.len() / 2);
@@ -92,7 +104,9 @@ impl JsonWebKeySet {
         let has_signed = |key: &JsonWebKey| {
             key.kind == kind
                 && key.algorithm.as_deref().is_none_or(|algorithm| algorithm == name)
-                && verifier.verify_signature(&key.public_key, token.signed.as_bytes(), &signature).is_ok()
+                && verifier
+                    .verify_signature(&key.public_key, token.signed.as_bytes(), &signature)
+                    .is_ok()
         };
         self.keys_for(token).any(has_signed).then_some(()).ok_or_else(fits_no_key)
     }
@@ -119,23 +133,30 @@ impl JsonWebKey {
     }
 }
 
-/// Whether a key may be used to verify signatures. Some identity providers write `null` for a field that they do not set.
+/// Whether a key may be used to verify signatures. Some identity providers write `null` for a field
+/// that they do not set.
 fn allows_verification(key_ops: &Value) -> bool {
     key_ops.is_null()
-        || key_ops.as_array().is_some_and(|operations| operations.iter().any(|name| name == "verify"))
+        || key_ops
+            .as_array()
+            .is_some_and(|operations| operations.iter().any(|name| name == "verify"))
 }
 
-/// Whether an RSA modulus can be factored (CVE-2017-15361): it is a power of 65537 modulo each of the first 126 primes.
+/// Whether an RSA modulus can be factored (CVE-2017-15361): it is a power of 65537 modulo each of
+/// the first 126 primes.
 fn has_roca_fingerprint(modulus: &[u8]) -> bool {
-    let mut primes = (2..=701_u32).filter(|number| (2..*number).all(|divisor| number % divisor != 0));
+    let mut primes =
+        (2..=701_u32).filter(|number| (2..*number).all(|divisor| number % divisor != 0));
     primes.all(|prime| {
-        let remainder = modulus.iter().fold(0, |remainder, byte| (remainder << 8 | u32::from(*byte)) % prime);
+        let remainder =
+            modulus.iter().fold(0, |remainder, byte| (remainder << 8 | u32::from(*byte)) % prime);
         let powers = std::iter::successors(Some(1), |power| Some(power * 65_537 % prime));
         powers.take(prime as usize).any(|power| power == remainder)
     })
 }
 
-/// Encodes two unsigned numbers as a DER sequence: the form of an RSA key and of an ECDSA signature.
+/// Encodes two unsigned numbers as a DER sequence: the form of an RSA key and of an ECDSA
+/// signature.
 fn der_integers(numbers: [&[u8]; 2]) -> Vec<u8> {
     let numbers: Result<Vec<_>, _> = numbers.into_iter().map(UintRef::new).collect();
     // If the encoding fails, the empty result makes the verification fail.
@@ -180,7 +201,9 @@ impl JwksEndpoint {
         if read_at > needed_at {
             return;
         }
-        std::thread::sleep(MIN_READ_INTERVAL.min(self.refresh_interval).saturating_sub(read_at.elapsed()));
+        std::thread::sleep(
+            MIN_READ_INTERVAL.min(self.refresh_interval).saturating_sub(read_at.elapsed()),
+        );
         let started_at = Instant::now();
         let keys = read(&self.url, &self.ssl)
             .inspect_err(|error| tracing::warn!(%error, "the old keys stay in use"));
@@ -191,7 +214,9 @@ impl JwksEndpoint {
 fn read(url: &str, ssl: &SslSettings) -> Result<JsonWebKeySet, SecurityError> {
     let json = file_of(url).map_or_else(|| download(url, ssl), |path| SecretBytes::read(&path));
     json.and_then(|json| JsonWebKeySet::parse(json.expose())).map_err(|error| {
-        SecurityError::new(format!("cannot read the keys at sasl.oauthbearer.jwks.endpoint.url: {error}"))
+        SecurityError::new(format!(
+            "cannot read the keys at sasl.oauthbearer.jwks.endpoint.url: {error}"
+        ))
     })
 }
 
@@ -206,20 +231,27 @@ fn download(url: &str, ssl: &SslSettings) -> Result<SecretBytes, SecurityError> 
 
 #[cfg(not(feature = "oidc"))]
 fn download(_url: &str, _ssl: &SslSettings) -> Result<SecretBytes, SecurityError> {
-    Err(SecurityError::new("HTTP needs the feature `oidc` of milena-broker: enable it, or use a `file:` URL"))
+    Err(SecurityError::new(
+        "HTTP needs the feature `oidc` of milena-broker: enable it, or use a `file:` URL",
+    ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// graviola refuses Wycheproof's key anyway, so only this test shows that the fingerprint is found.
+    /// graviola refuses Wycheproof's key anyway, so only this test shows that the fingerprint is
+    /// found.
     #[test]
     fn key_with_the_roca_fingerprint_is_skipped() {
         let groups: Vec<Value> =
             serde_json::from_str(include_str!("../tests/it/wycheproof/json_web_key.json")).unwrap();
         let key = |id: &str| {
-            groups.iter().map(|group| &group["public"]["keys"][0]).find(|key| key["kid"] == id).unwrap()
+            groups
+                .iter()
+                .map(|group| &group["public"]["keys"][0])
+                .find(|key| key["kid"] == id)
+                .unwrap()
         };
         assert!(JsonWebKey::parse(key("kid-rsa-sign")).is_some());
         assert!(JsonWebKey::parse(key("kid-rsa-roca-sign")).is_none());

@@ -1,7 +1,8 @@
 //! [`Jwt`]: a JSON Web Token (RFC 7519) as a broker receives it.
 //!
-//! The crate `jsonwebtoken` is not used. It needs a second crypto library, or a provider for the whole process, which would replace
-//! that of the application. Wycheproof's cases test this code instead.
+//! The crate `jsonwebtoken` is not used. It needs a second crypto library, or a provider for the
+//! whole process, which would replace that of the application. Wycheproof's cases test this code
+//! instead.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use milena_security::{Result, SecurityError, bail};
@@ -40,7 +41,8 @@ impl<'a> Jwt<'a> {
         })
     }
 
-    /// Parses the claims, such as `sub` and `exp`. Check the signature first: parsed JSON can be 100 times larger than its text.
+    /// Parses the claims, such as `sub` and `exp`. Check the signature first: parsed JSON can be
+    /// 100 times larger than its text.
     ///
     /// # Errors
     /// The claims are not a JSON object.

@@ -1,9 +1,10 @@
 //! The broker's side of TLS and SASL.
 //!
-//! Start with [`ListenerSettings`]. It opens a listener's [`ServerTls`], and the [`SaslServerConfig`] with which a
-//! [`SaslServerAuthenticator`] runs the login of one connection.
+//! Start with [`ListenerSettings`]. It opens a listener's [`ServerTls`], and the
+//! [`SaslServerConfig`] with which a [`SaslServerAuthenticator`] runs the login of one connection.
 //!
-//! This is a crate and not a feature of `milena-security`, so that a program that adds the broker does not compile the client again.
+//! This is a crate and not a feature of `milena-security`, so that a program that adds the broker
+//! does not compile the client again.
 
 mod authenticator;
 mod certificate_authority;

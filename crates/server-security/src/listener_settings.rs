@@ -36,15 +36,17 @@ pub struct ListenerSettings {
 }
 
 impl ListenerSettings {
-    /// Sets a setting by its name after `listener.name.NAME.`, which may start with a mechanism. Returns false for an unknown name.
+    /// Sets a setting by its name after `listener.name.NAME.`, which may start with a mechanism.
+    /// Returns false for an unknown name.
     ///
     /// # Errors
     /// If the value is invalid.
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool> {
-        let prefixed = name
-            .split_once('.')
-            .and_then(|(prefix, rest)| Some((prefix.to_uppercase().parse::<Mechanism>().ok()?, rest)));
-        let (mechanism, name) = prefixed.map_or((None, name), |(mechanism, rest)| (Some(mechanism), rest));
+        let prefixed = name.split_once('.').and_then(|(prefix, rest)| {
+            Some((prefix.to_uppercase().parse::<Mechanism>().ok()?, rest))
+        });
+        let (mechanism, name) =
+            prefixed.map_or((None, name), |(mechanism, rest)| (Some(mechanism), rest));
         let value = value.trim();
         match (mechanism, name) {
             (None, "ssl.client.auth") => {
@@ -75,7 +77,9 @@ impl ListenerSettings {
                 self.jaas.insert(mechanism.name(), module.options);
             }
             (None, _) if name.starts_with("ssl.") => return self.ssl.set(name, value),
-            (None | Some(Mechanism::OAuthBearer), _) => return set_for_tokens(&mut self.tokens, name, value),
+            (None | Some(Mechanism::OAuthBearer), _) => {
+                return set_for_tokens(&mut self.tokens, name, value);
+            }
             _ => return Ok(false),
         }
         Ok(true)
@@ -101,11 +105,13 @@ impl ListenerSettings {
     pub fn open_sasl(&self) -> Result<SaslServerConfig> {
         if self.mechanisms.is_empty() {
             bail!(
-                "SASL needs sasl.enabled.mechanisms: its default GSSAPI is not supported, so use {SUPPORTED_MECHANISMS}"
+                "SASL needs sasl.enabled.mechanisms: its default GSSAPI is not supported, so use \
+                 {SUPPORTED_MECHANISMS}"
             );
         }
         let open = |&mechanism: &Mechanism| {
-            let max_session = self.max_sessions.get(&Some(mechanism.name())).or(self.max_sessions.get(&None));
+            let max_session =
+                self.max_sessions.get(&Some(mechanism.name())).or(self.max_sessions.get(&None));
             let max_session = max_session.copied().filter(|limit| !limit.is_zero());
             Ok(ServerMechanism { mechanism, max_session, start: self.first_exchange(mechanism)? })
         };
@@ -127,7 +133,8 @@ impl ListenerSettings {
             }
             (Mechanism::Scram(hash), _) => SaslExchange::ScramFirst(hash),
             (Mechanism::OAuthBearer, options) => {
-                // As in Kafka, the `ssl.*` options are for the identity provider. The others are for a broker's own login.
+                // As in Kafka, the `ssl.*` options are for the identity provider. The others are
+                // for a broker's own login.
                 let mut ssl = SslSettings::written_in(SslSettingsPlace::JaasOptions);
                 for (name, value) in options.into_iter().flatten() {
                     ssl.set(name, value.expose())?;
@@ -149,9 +156,13 @@ fn set_for_tokens(tokens: &mut TokenSettings, name: &str, value: &str) -> Result
         "sasl.oauthbearer.jwks.endpoint.refresh.ms" => {
             tokens.jwks_refresh_interval = Duration::from_millis(number(value)?);
         }
-        "sasl.oauthbearer.expected.audience" => tokens.audiences = list(value).map(str::to_owned).collect(),
+        "sasl.oauthbearer.expected.audience" => {
+            tokens.audiences = list(value).map(str::to_owned).collect()
+        }
         "sasl.oauthbearer.expected.issuer" => tokens.issuer = text(),
-        "sasl.oauthbearer.allow.unverified.audience" => tokens.allows_unverified_audience = boolean()?,
+        "sasl.oauthbearer.allow.unverified.audience" => {
+            tokens.allows_unverified_audience = boolean()?
+        }
         "sasl.oauthbearer.allow.unverified.issuer" => tokens.allows_unverified_issuer = boolean()?,
         "sasl.oauthbearer.sub.claim.name" => value.clone_into(&mut tokens.subject_claim),
         "sasl.oauthbearer.clock.skew.seconds" => tokens.clock_skew_seconds = number(value)?,
@@ -160,7 +171,8 @@ fn set_for_tokens(tokens: &mut TokenSettings, name: &str, value: &str) -> Result
                 Some("OAuthBearerValidatorCallbackHandler") => false,
                 Some("OAuthBearerUnsecuredValidatorCallbackHandler") => true,
                 _ => bail!(
-                    "expected OAuthBearerValidatorCallbackHandler or OAuthBearerUnsecuredValidatorCallbackHandler"
+                    "expected OAuthBearerValidatorCallbackHandler or \
+                     OAuthBearerUnsecuredValidatorCallbackHandler"
                 ),
             }
         }

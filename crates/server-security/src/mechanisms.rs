@@ -11,15 +11,19 @@ use milena_security::hash::{Hash, random_text};
 use milena_security::sasl::Mechanism;
 use milena_security::sasl::oauthbearer::InitialResponse;
 use milena_security::sasl::plain::PlainMessage;
-use milena_security::sasl::scram::{ClientFinal, ClientFirst, ScramKeys, ServerFirst, server_final, xor};
+use milena_security::sasl::scram::{
+    ClientFinal, ClientFirst, ScramKeys, ServerFirst, server_final, xor,
+};
 use milena_security::{Secret, SecurityError};
 
 use crate::scram_credential::{CredentialStore, ScramCredential};
 use crate::token_validator::TokenValidator;
 
-/// The size limit for a SCRAM message. It bounds the memory that the broker holds while it waits for the client's second message.
+/// The size limit for a SCRAM message. It bounds the memory that the broker holds while it waits
+/// for the client's second message.
 const MAX_SCRAM_MESSAGE_BYTES: usize = 4 * 1024;
-/// Limits the number of extensions in an OAUTHBEARER message, because a parsed extension needs far more memory than its text.
+/// Limits the number of extensions in an OAUTHBEARER message, because a parsed extension needs far
+/// more memory than its text.
 const MAX_BEARER_PARTS: usize = 128;
 /// Kafka's texts.
 const WRONG_PASSWORD: &str = "Authentication failed: Invalid username or password";
@@ -78,7 +82,10 @@ pub(crate) struct LoginRefusal {
 impl LoginRefusal {
     fn wrong_password(user: &str, message: String) -> Self {
         let user: String = user.chars().take(100).collect();
-        Self { message, reason: format!("the password of user {user:?} is wrong, or the user is unknown") }
+        Self {
+            message,
+            reason: format!("the password of user {user:?} is wrong, or the user is unknown"),
+        }
     }
 }
 
@@ -102,9 +109,15 @@ impl SaslExchange {
                 let found = [Hash::Sha256, Hash::Sha512]
                     .into_iter()
                     .find_map(|hash| Some((hash, store.credential(&login.user, hash)?)));
-                let (hash, credential) =
-                    found.unwrap_or((Hash::Sha256, ScramCredential::decoy(store, &login.user, Hash::Sha256)));
-                Ok(SaslProgress::Check(SlowCheck(Box::new(SlowWork::Password { login, hash, credential }))))
+                let (hash, credential) = found.unwrap_or((
+                    Hash::Sha256,
+                    ScramCredential::decoy(store, &login.user, Hash::Sha256),
+                ));
+                Ok(SaslProgress::Check(SlowCheck(Box::new(SlowWork::Password {
+                    login,
+                    hash,
+                    credential,
+                }))))
             }
             Self::ScramFirst(hash) => ScramServer::start(hash, message, context.credentials),
             Self::ScramFinal(server) => server.finish(message),
@@ -116,11 +129,17 @@ impl SaslExchange {
                 if !validator.needs_new_keys(&login.token, context.now) {
                     return finish_bearer(&login, &validator, context.now_ms);
                 }
-                let work =
-                    SlowWork::Token { login, validator, received_at: context.now, now_ms: context.now_ms };
+                let work = SlowWork::Token {
+                    login,
+                    validator,
+                    received_at: context.now,
+                    now_ms: context.now_ms,
+                };
                 Ok(SaslProgress::Check(SlowCheck(Box::new(work))))
             }
-            Self::BearerError(reason) => Err(LoginRefusal { message: INVALID_TOKEN.to_owned(), reason }),
+            Self::BearerError(reason) => {
+                Err(LoginRefusal { message: INVALID_TOKEN.to_owned(), reason })
+            }
         }
     }
 }
@@ -129,7 +148,9 @@ fn check_authzid(authzid: &str, user: &str) -> Result<(), SecurityError> {
     if authzid.is_empty() || authzid == user {
         return Ok(());
     }
-    Err(SecurityError::new("the client requested an authorization id that is different from its user name"))
+    Err(SecurityError::new(
+        "the client requested an authorization id that is different from its user name",
+    ))
 }
 
 fn finish_plain(login: PlainMessage, is_right: bool) -> Evaluation {
@@ -202,7 +223,9 @@ impl ScramServer {
             .strip_suffix(&server_first.nonce)
             .is_some_and(|start| start.is_empty() || start == client_first.nonce);
         if !has_nonce || last.channel_binding != client_first.gs2_header.as_bytes() {
-            return Err(SecurityError::new("the final SCRAM message belongs to another login").into());
+            return Err(
+                SecurityError::new("the final SCRAM message belongs to another login").into()
+            );
         }
         let signed = [client_first.bare, server_first.encode(), last.without_proof].join(",");
         let signature = hash.hmac(credential.stored_key.expose(), signed.as_bytes());
@@ -212,12 +235,14 @@ impl ScramServer {
         {
             let name = Mechanism::Scram(hash).name();
             let message = format!(
-                "Authentication failed during authentication due to invalid credentials with SASL mechanism {name}"
+                "Authentication failed during authentication due to invalid credentials with SASL \
+                 mechanism {name}"
             );
             return Err(LoginRefusal::wrong_password(&client_first.user, message));
         }
         let token =
-            server_final(hash.hmac(credential.server_key.expose(), signed.as_bytes()).expose()).into();
+            server_final(hash.hmac(credential.server_key.expose(), signed.as_bytes()).expose())
+                .into();
         Ok(SaslProgress::Done { user: client_first.user, token, expires_at_ms: None })
     }
 }
@@ -228,8 +253,17 @@ pub struct SlowCheck(Box<SlowWork>);
 
 #[derive(Debug)]
 enum SlowWork {
-    Password { login: PlainMessage, hash: Hash, credential: ScramCredential },
-    Token { login: InitialResponse, validator: Arc<TokenValidator>, received_at: Instant, now_ms: i64 },
+    Password {
+        login: PlainMessage,
+        hash: Hash,
+        credential: ScramCredential,
+    },
+    Token {
+        login: InitialResponse,
+        validator: Arc<TokenValidator>,
+        received_at: Instant,
+        now_ms: i64,
+    },
 }
 
 /// The result of a [`SlowCheck`].
@@ -237,7 +271,8 @@ enum SlowWork {
 pub struct CheckOutcome(pub(crate) Evaluation);
 
 impl SlowCheck {
-    /// Whether it waits for the identity provider. Run such checks one at a time, so that they share one request.
+    /// Whether it waits for the identity provider. Run such checks one at a time, so that they
+    /// share one request.
     pub fn reads_keys(&self) -> bool {
         matches!(*self.0, SlowWork::Token { .. })
     }
@@ -246,8 +281,12 @@ impl SlowCheck {
     pub fn run(self) -> CheckOutcome {
         CheckOutcome(match *self.0 {
             SlowWork::Password { login, hash, credential } => {
-                let keys =
-                    ScramKeys::derive(hash, login.password.as_ref(), &credential.salt, credential.iterations);
+                let keys = ScramKeys::derive(
+                    hash,
+                    login.password.as_ref(),
+                    &credential.salt,
+                    credential.iterations,
+                );
                 finish_plain(login, keys.stored_key == credential.stored_key)
             }
             SlowWork::Token { login, validator, received_at, now_ms } => {

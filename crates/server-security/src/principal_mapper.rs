@@ -7,7 +7,8 @@ use milena_security::SecurityError;
 use milena_security::tls::{CertificateFields, NameAttribute};
 use regex_lite::{Captures, Regex};
 
-/// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must work in Kafka and Milena.
+/// The attributes that have a keyword in RFC 2253. Java writes all others as numbers, and ACLs must
+/// work in Kafka and Milena.
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.6", "C"),
@@ -26,16 +27,20 @@ const KEYWORDS: [(&str, &str); 9] = [
 /// If the certificate cannot be decoded.
 pub fn subject_of(certificate: &[u8]) -> Result<String, SecurityError> {
     let subject = CertificateFields::parse(certificate).and_then(|fields| fields.subject());
-    let subject = subject.ok_or_else(|| SecurityError::new("cannot decode the client's certificate"))?;
-    let parts =
-        subject.iter().rev().map(|part| part.iter().map(format_attribute).collect::<Vec<_>>().join("+"));
+    let subject =
+        subject.ok_or_else(|| SecurityError::new("cannot decode the client's certificate"))?;
+    let parts = subject
+        .iter()
+        .rev()
+        .map(|part| part.iter().map(format_attribute).collect::<Vec<_>>().join("+"));
     Ok(parts.collect::<Vec<_>>().join(","))
 }
 
 fn format_attribute(attribute: &NameAttribute<'_>) -> String {
     // An identifier with padding prints like the real one, so the bytes must be compared.
     let oid = attribute.oid;
-    let keyword = KEYWORDS.iter().find(|(known, _)| known.parse() == Ok(oid)).map(|(_, keyword)| *keyword);
+    let keyword =
+        KEYWORDS.iter().find(|(known, _)| known.parse() == Ok(oid)).map(|(_, keyword)| *keyword);
     let (Some(keyword), Some(text)) = (keyword, attribute.text()) else {
         let value = attribute.value.to_der().unwrap_or_default();
         let digits: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -92,7 +97,9 @@ impl FromStr for SslPrincipalMapper {
             }
             let number = rules.len() + 1;
             let invalid = |reason| {
-                SecurityError::new(format!("rule {number} of ssl.principal.mapping.rules: {reason}"))
+                SecurityError::new(format!(
+                    "rule {number} of ssl.principal.mapping.rules: {reason}"
+                ))
             };
             rules.push(take_rule(&mut text).map_err(invalid)?);
         }
@@ -162,12 +169,12 @@ fn expand(replacement: &str, groups: &Captures<'_>) -> String {
 fn split_reference<'g, 't>(text: &'t str, groups: &Captures<'g>) -> Option<(&'g str, &'t str)> {
     let (group, rest) = match text.strip_prefix('{') {
         Some(named) => named.split_once('}').map(|(name, rest)| (groups.name(name), rest))?,
-        None => {
-            (1..=text.bytes().take(3).take_while(u8::is_ascii_digit).count()).rev().find_map(|digits| {
+        None => (1..=text.bytes().take(3).take_while(u8::is_ascii_digit).count()).rev().find_map(
+            |digits| {
                 let number = text[..digits].parse().ok().filter(|number| *number < groups.len())?;
                 Some((groups.get(number), &text[digits..]))
-            })?
-        }
+            },
+        )?,
     };
     Some((group.map_or("", |group| group.as_str()), rest))
 }
@@ -198,7 +205,8 @@ mod tests {
 
     #[test]
     fn security_41_first_rule_that_matches_the_whole_counts() {
-        let several = "RULE:^CN=(.*?),OU=Services.*$/$1/L, RULE:^CN=(.*?),O=(.*)$/$1@$2/U,\n DEFAULT";
+        let several =
+            "RULE:^CN=(.*?),OU=Services.*$/$1/L, RULE:^CN=(.*?),O=(.*)$/$1@$2/U,\n DEFAULT";
         for (rules, subject, user) in [
             ("", "CN=a,O=b", Some("CN=a,O=b")),
             (several, "CN=Billing,OU=Services,O=Shop", Some("billing")),
@@ -216,10 +224,17 @@ mod tests {
 
     #[test]
     fn security_41_invalid_rule_is_named_by_its_number() {
-        for rule in
-            ["default", "DEFAULT/L", "RULE:a/b", "RULE:a/b/LU", "rule:a/b/", "RULE:(/b/", "RULE:a)|(b/c/"]
-        {
-            let error = format!("DEFAULT,{rule}").parse::<SslPrincipalMapper>().unwrap_err().to_string();
+        for rule in [
+            "default",
+            "DEFAULT/L",
+            "RULE:a/b",
+            "RULE:a/b/LU",
+            "rule:a/b/",
+            "RULE:(/b/",
+            "RULE:a)|(b/c/",
+        ] {
+            let error =
+                format!("DEFAULT,{rule}").parse::<SslPrincipalMapper>().unwrap_err().to_string();
             assert!(error.starts_with("rule 2 of ssl.principal.mapping.rules"), "{rule}: {error}");
         }
     }
@@ -243,10 +258,17 @@ mod tests {
         use der::Tag::{GeneralString, Ia5String, PrintableString, TeletexString, Utf8String};
         let oid = KEYWORDS[0].0.parse().unwrap();
         for byte in 0..0x80 {
-            let names = [Utf8String, PrintableString, Ia5String, TeletexString, GeneralString].map(|tag| {
-                format_attribute(&NameAttribute { oid, value: der::AnyRef::new(tag, &[byte]).unwrap() })
-            });
-            assert!(names.iter().all(|name| *name == names[0] && name.starts_with("CN=")), "{names:?}");
+            let names =
+                [Utf8String, PrintableString, Ia5String, TeletexString, GeneralString].map(|tag| {
+                    format_attribute(&NameAttribute {
+                        oid,
+                        value: der::AnyRef::new(tag, &[byte]).unwrap(),
+                    })
+                });
+            assert!(
+                names.iter().all(|name| *name == names[0] && name.starts_with("CN=")),
+                "{names:?}"
+            );
         }
     }
 
@@ -259,9 +281,11 @@ mod tests {
 
     #[test]
     fn security_41_attributes_are_written_as_in_java() {
-        for (given, written) in
-            [(r"CN=a\,O\=b", r"CN=a\,O\=b"), ("DC=org", "DC=org"), ("2.5.4.12=x", "2.5.4.12=#0c0178")]
-        {
+        for (given, written) in [
+            (r"CN=a\,O\=b", r"CN=a\,O\=b"),
+            ("DC=org", "DC=org"),
+            ("2.5.4.12=x", "2.5.4.12=#0c0178"),
+        ] {
             assert_eq!(format(&given.parse().unwrap()), written);
         }
     }

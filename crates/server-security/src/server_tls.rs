@@ -36,7 +36,10 @@ impl ServerTls {
         mapper: SslPrincipalMapper,
     ) -> Result<Self> {
         let Some(identity) = ssl.identity()? else {
-            bail!("TLS needs ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain");
+            bail!(
+                "TLS needs ssl.keystore.location, or ssl.keystore.key and \
+                 ssl.keystore.certificate.chain"
+            );
         };
         let provider = ssl.provider()?;
         // As in Kafka, a trust store must be readable even if no client has to show a certificate.
@@ -44,13 +47,19 @@ impl ServerTls {
         let verifier: Arc<dyn ClientCertVerifier> = if client_auth == SslClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
-            // Without a trust store, Java would use the system's root CAs, and so accept any certificate that someone can buy.
+            // Without a trust store, Java would use the system's root CAs, and so accept any
+            // certificate that someone can buy.
             let Some(trusted) = truststore else {
-                bail!("ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates");
+                bail!(
+                    "ssl.client.auth needs ssl.truststore.location or ssl.truststore.certificates"
+                );
             };
-            let verifier = ClientVerifier::new(trusted, &provider, client_auth == SslClientAuth::Required);
+            let verifier =
+                ClientVerifier::new(trusted, &provider, client_auth == SslClientAuth::Required);
             Arc::new(verifier.map_err(|error| match &ssl.truststore.location {
-                Some(path) => error.context(format!("ssl.truststore.location `{}`", path.display())),
+                Some(path) => {
+                    error.context(format!("ssl.truststore.location `{}`", path.display()))
+                }
                 None => error.context("ssl.truststore.certificates"),
             })?)
         };
@@ -60,7 +69,8 @@ impl ServerTls {
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
         if client_auth != SslClientAuth::None {
-            // Turn off session resumption, because a resumed session would outlive the client's certificate.
+            // Turn off session resumption, because a resumed session would outlive the client's
+            // certificate.
             config.session_storage = Arc::new(NoServerSessionStorage {});
         }
         Ok(Self { config: Arc::new(config), mapper })
@@ -71,7 +81,8 @@ impl ServerTls {
         Arc::clone(&self.config)
     }
 
-    /// Returns the user of the client's certificate after the handshake; `None` if the client has sent none.
+    /// Returns the user of the client's certificate after the handshake; `None` if the client has
+    /// sent none.
     ///
     /// # Errors
     /// If no rule of `ssl.principal.mapping.rules` matches.
@@ -79,7 +90,9 @@ impl ServerTls {
         let Some([certificate, ..]) = connection.peer_certificates() else { return Ok(None) };
         let subject = subject_of(certificate)?;
         match self.mapper.user_name(&subject) {
-            None => bail!("no rule of ssl.principal.mapping.rules matches the certificate of {subject}"),
+            None => {
+                bail!("no rule of ssl.principal.mapping.rules matches the certificate of {subject}")
+            }
             user => Ok(user),
         }
     }

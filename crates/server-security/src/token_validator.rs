@@ -49,18 +49,21 @@ pub(crate) struct TokenValidator {
 }
 
 impl TokenValidator {
-    /// Checks the settings and reads the keys. `ssl` is for the connection to the identity provider. Blocking.
+    /// Checks the settings and reads the keys. `ssl` is for the connection to the identity
+    /// provider. Blocking.
     pub(crate) fn open(settings: TokenSettings, ssl: SslSettings) -> Result<Self, SecurityError> {
         let unverified = |claim: &str| {
             Err(SecurityError::new(format!(
-                "OAUTHBEARER needs sasl.oauthbearer.expected.{claim}, or sasl.oauthbearer.allow.unverified.{claim}=true"
+                "OAUTHBEARER needs sasl.oauthbearer.expected.{claim}, or \
+                 sasl.oauthbearer.allow.unverified.{claim}=true"
             )))
         };
         let endpoint = match (&settings.jwks_url, settings.is_unsecured) {
             (None, true) => None,
             (None, false) | (Some(_), true) => {
                 return Err(SecurityError::new(
-                    "OAUTHBEARER needs either sasl.oauthbearer.jwks.endpoint.url or, for unsigned tokens in tests, \
+                    "OAUTHBEARER needs either sasl.oauthbearer.jwks.endpoint.url or, for unsigned \
+                     tokens in tests, \
                      sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler",
                 ));
             }
@@ -70,7 +73,9 @@ impl TokenValidator {
             _ if settings.issuer.is_none() && !settings.allows_unverified_issuer => {
                 return unverified("issuer");
             }
-            (Some(url), false) => Some(JwksEndpoint::open(url, ssl, settings.jwks_refresh_interval)?),
+            (Some(url), false) => {
+                Some(JwksEndpoint::open(url, ssl, settings.jwks_refresh_interval)?)
+            }
         };
         Ok(Self { settings, endpoint })
     }
@@ -89,10 +94,16 @@ impl TokenValidator {
         }
     }
 
-    /// Returns the user of a token, and its expiry time in milliseconds since the Unix epoch. Errors contain no part of the token.
-    pub(crate) fn validate(&self, text: &Secret, now_ms: i64) -> Result<(String, i64), SecurityError> {
-        let require =
-            |is_valid: bool, reason: &str| if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) };
+    /// Returns the user of a token, and its expiry time in milliseconds since the Unix epoch.
+    /// Errors contain no part of the token.
+    pub(crate) fn validate(
+        &self,
+        text: &Secret,
+        now_ms: i64,
+    ) -> Result<(String, i64), SecurityError> {
+        let require = |is_valid: bool, reason: &str| {
+            if is_valid { Ok(()) } else { Err(SecurityError::new(reason)) }
+        };
         let token = Jwt::parse(text.expose())?;
         match &self.endpoint {
             Some(endpoint) => endpoint.keys().verify(&token)?,
@@ -107,23 +118,30 @@ impl TokenValidator {
         )?;
 
         let claims = token.claims()?;
-        let TokenSettings { audiences, issuer, subject_claim, clock_skew_seconds, .. } = &self.settings;
+        let TokenSettings { audiences, issuer, subject_claim, clock_skew_seconds, .. } =
+            &self.settings;
         let claim = |name: &str| claims.get(name).unwrap_or(&Value::Null);
-        let missing = |name: &str| SecurityError::new(format!("the token has no valid claim `{name}`"));
-        let time_ms =
-            |name| claim(name).as_f64().map(|seconds| (seconds * 1e3) as i64).ok_or_else(|| missing(name));
+        let missing =
+            |name: &str| SecurityError::new(format!("the token has no valid claim `{name}`"));
+        let time_ms = |name| {
+            claim(name).as_f64().map(|seconds| (seconds * 1e3) as i64).ok_or_else(|| missing(name))
+        };
         let skew_ms = i64::from(*clock_skew_seconds) * 1_000;
         let expires_at_ms = time_ms("exp")?;
         require(now_ms < expires_at_ms.saturating_add(skew_ms), "the token has expired")?;
         if self.endpoint.is_some() {
-            require(time_ms("iat")? <= expires_at_ms, "the token was issued after its expiry time")?;
+            require(
+                time_ms("iat")? <= expires_at_ms,
+                "the token was issued after its expiry time",
+            )?;
         }
         require(
             claim("nbf").is_null() || time_ms("nbf")?.saturating_sub(skew_ms) <= now_ms,
             "the token is not valid yet",
         )?;
 
-        let named = claim("aud").as_array().map_or(std::slice::from_ref(claim("aud")), Vec::as_slice);
+        let named =
+            claim("aud").as_array().map_or(std::slice::from_ref(claim("aud")), Vec::as_slice);
         let is_named = |audience: &String| named.iter().any(|name| name == audience);
         require(
             audiences.is_empty() || audiences.iter().any(is_named),

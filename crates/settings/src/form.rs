@@ -88,7 +88,8 @@ impl Number {
 
     fn parse_number(&self, text: &str) -> Option<i128> {
         let number = text.parse().ok()?;
-        ((self.min..=self.max).contains(&number) || (self.can_be_unlimited && number == -1)).then_some(number)
+        ((self.min..=self.max).contains(&number) || (self.can_be_unlimited && number == -1))
+            .then_some(number)
     }
 
     fn describe_range(&self, unit: &str, max_of_type: i128) -> String {
@@ -144,7 +145,8 @@ impl ValueForm<Duration> for Time {
     }
 
     fn parse(&self, text: &str) -> Option<Duration> {
-        Duration::from_millis(self.number.parse_number(text)?.try_into().ok()?).checked_mul(self.unit_millis)
+        Duration::from_millis(self.number.parse_number(text)?.try_into().ok()?)
+            .checked_mul(self.unit_millis)
     }
 
     fn format(&self, value: &Duration) -> String {
@@ -167,7 +169,8 @@ pub struct Choice<T: 'static> {
 
 /// `true` or `false`, in any case, as in Kafka.
 pub const BOOLEAN: Choice<bool> =
-    Choice { config_type: ConfigType::Boolean, ..one_of(&[("true", true), ("false", false)]) }.in_any_case();
+    Choice { config_type: ConfigType::Boolean, ..one_of(&[("true", true), ("false", false)]) }
+        .in_any_case();
 
 /// Exactly one of these names.
 pub const fn one_of<T>(options: &'static [(&'static str, T)]) -> Choice<T> {
@@ -266,7 +269,8 @@ pub const TEXT: Custom<String> = Custom {
     expected: "text",
 };
 
-/// A field that is `None` until it is set. It has a form for the value, and the texts that mean `None`.
+/// A field that is `None` until it is set. It has a form for the value, and the texts that mean
+/// `None`.
 #[derive(Debug)]
 pub struct Optional<F>(pub F, pub &'static [&'static str]);
 
@@ -302,7 +306,8 @@ pub fn list_items(text: &str) -> impl Iterator<Item = &str> {
 /// Parses the durations of ISO 8601 that Java's `Duration` accepts, except negative ones.
 pub fn iso_duration(text: &str) -> Option<Duration> {
     let text = text.to_ascii_uppercase();
-    let units = text.strip_prefix('P').filter(|units| !units.is_empty() && !units.ends_with('T'))?;
+    let units =
+        text.strip_prefix('P').filter(|units| !units.is_empty() && !units.ends_with('T'))?;
     let (date, time) = units.split_once('T').unwrap_or((units, ""));
     let mut seconds = 0.0;
     for (mut rest, units) in

@@ -1,7 +1,8 @@
 //! The settings of clients, brokers and topics, with Kafka's names. Kafka: `ConfigDef`.
 //!
-//! Start with [`settings!`]: one row defines a field, its default, its documentation, and how it is set and described by name. The row
-//! names a [`ValueForm`], which parses and prints the value. [`properties`] reads the files in which Java programs keep their settings.
+//! Start with [`settings!`]: one row defines a field, its default, its documentation, and how it is
+//! set and described by name. The row names a [`ValueForm`], which parses and prints the value.
+//! [`properties`] reads the files in which Java programs keep their settings.
 
 #![forbid(unsafe_code)]
 

@@ -4,7 +4,8 @@ use std::{error, fmt, mem};
 
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
-/// A `\u` is not followed by four hexadecimal digits. The text does not repeat the setting, which may be a secret.
+/// A `\u` is not followed by four hexadecimal digits. The text does not repeat the setting, which
+/// may be a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MalformedEscape {
     /// The line in which the setting begins, from 1.
@@ -14,13 +15,18 @@ pub struct MalformedEscape {
 impl fmt::Display for MalformedEscape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let advice = r"write `\\` for each backslash, as in `C:\\users\\me`";
-        write!(f, r"the setting in line {} has `\u` without four hexadecimal digits: {advice}", self.line)
+        write!(
+            f,
+            r"the setting in line {} has `\u` without four hexadecimal digits: {advice}",
+            self.line
+        )
     }
 }
 
 impl error::Error for MalformedEscape {}
 
-/// Returns the names and values, in order. Half of a surrogate pair becomes U+FFFD, because only a Java string can hold it.
+/// Returns the names and values, in order. Half of a surrogate pair becomes U+FFFD, because only a
+/// Java string can hold it.
 ///
 /// # Errors
 /// Where Java refuses the text.
@@ -33,7 +39,8 @@ pub fn parse(text: &str) -> Result<Vec<(String, String)>, MalformedEscape> {
     Ok(properties)
 }
 
-/// Returns the text of each setting, with the number of its first line. Joins continued lines, but does not replace escapes.
+/// Returns the text of each setting, with the number of its first line. Joins continued lines, but
+/// does not replace escapes.
 fn logical_lines(text: &str) -> Vec<(usize, String)> {
     let mut settings = Vec::new();
     let (mut setting, mut first_number) = (String::new(), 0);
@@ -52,7 +59,8 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         let backslashes = line.len() - line.trim_end_matches('\\').len();
         let is_continued = backslashes % 2 == 1;
         setting.push_str(&line[..line.len() - usize::from(is_continued)]);
-        // In Java, a last line with only a backslash is a setting with an empty name, unless CR and LF follow.
+        // In Java, a last line with only a backslash is a setting with an empty name, unless CR and
+        // LF follow.
         if !is_continued || after.is_empty() {
             settings.push((first_number, mem::take(&mut setting)));
         }
@@ -76,7 +84,8 @@ fn split(setting: &str) -> (&str, &str) {
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS))
 }
 
-/// Replaces the escapes in a key or a value. An escape is one unit of UTF-16, so a character such as an emoji takes two of them.
+/// Replaces the escapes in a key or a value. An escape is one unit of UTF-16, so a character such
+/// as an emoji takes two of them.
 fn unescape(text: &str) -> Option<String> {
     let mut units = Vec::with_capacity(text.len());
     let mut chars = text.chars();
@@ -87,7 +96,8 @@ fn unescape(text: &str) -> Option<String> {
             Some('r') => '\r',
             Some('f') => '\u{c}',
             Some('u') => {
-                let unit = (0..4).try_fold(0, |unit, _| Some(unit * 16 + chars.next()?.to_digit(16)?))?;
+                let unit =
+                    (0..4).try_fold(0, |unit, _| Some(unit * 16 + chars.next()?.to_digit(16)?))?;
                 units.push(u16::try_from(unit).ok()?);
                 continue;
             }
@@ -103,7 +113,8 @@ fn unescape(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The expected values are those of `java.util.Properties.load`. A test in `interop` compares random files.
+    /// The expected values are those of `java.util.Properties.load`. A test in `interop` compares
+    /// random files.
     #[test]
     fn properties_are_parsed_like_in_java() {
         for (text, expected) in [
@@ -120,7 +131,8 @@ mod tests {
             ("#no\ra=b\\\r\u{c}c\rd=e", vec![("a", "bc"), ("d", "e")]),
             ("\\\n#no\na=b\\", vec![("a", "b")]),
         ] {
-            let expected: Vec<_> = expected.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+            let expected: Vec<_> =
+                expected.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
             assert_eq!(parse(text), Ok(expected), "{text:?}");
         }
     }

@@ -13,7 +13,8 @@ pub trait Settings {
     /// Returns the configuration in which nothing is set.
     fn defaults() -> Self;
 
-    /// Sets a value. Returns `None` for an unknown name, and the allowed values as the error for an invalid value.
+    /// Sets a value. Returns `None` for an unknown name, and the allowed values as the error for an
+    /// invalid value.
     fn set_value(&mut self, name: &str, text: &str) -> Option<Result<(), String>>;
 
     /// Returns a value, or `None` for an unknown name.
@@ -39,7 +40,8 @@ pub struct Value {
 pub struct Row {
     /// Kafka's name.
     pub name: &'static str,
-    /// The name of the broker setting that has the default of this topic setting. Kafka: `ServerTopicConfigSynonyms`.
+    /// The name of the broker setting that has the default of this topic setting. Kafka:
+    /// `ServerTopicConfigSynonyms`.
     pub broker_name: &'static str,
     /// Whether it can change while the broker runs.
     pub is_dynamic: bool,
@@ -93,9 +95,10 @@ pub fn describe<T>(field: &T, form: &dyn ValueForm<T>) -> Value {
 
 /// Defines a struct, and implements [`Settings`] for it.
 ///
-/// A row is `"kafka.name" field: Type = default, form;`, with a [`ValueForm`]. Options can follow the form: `dynamic`, `remembered` and
-/// `broker("name")` are methods of [`Row`]. The first paragraph of the doc comment also describes the setting in DescribeConfigs and in
-/// the book. The three blocks and `: Default` can be left out.
+/// A row is `"kafka.name" field: Type = default, form;`, with a [`ValueForm`]. Options can follow
+/// the form: `dynamic`, `remembered` and `broker("name")` are methods of [`Row`]. The first
+/// paragraph of the doc comment also describes the setting in DescribeConfigs and in the book. The
+/// three blocks and `: Default` can be left out.
 ///
 /// ```
 /// use std::time::Duration;

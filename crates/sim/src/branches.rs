@@ -1,7 +1,7 @@
 //! [`BranchCounter`]: counts how often the rare branches of client and broker are reached.
 //!
-//! We count a branch as rare if it writes a log message. That way the production code needs no counters, and an operator sees the same
-//! branches during an incident.
+//! We count a branch as rare if it writes a log message. That way the production code needs no
+//! counters, and an operator sees the same branches during an incident.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -43,10 +43,15 @@ impl BranchCounter {
             fs::metadata(root.join(folder))?;
             find_branches(&root, folder, &mut branches)?;
         }
-        let count = |branch: &Branch| visits.get(&(branch.file.as_str(), branch.line)).copied().unwrap_or(0);
-        branches.sort_by_cached_key(|branch| (u64::MAX - count(branch), branch.file.clone(), branch.line));
+        let count = |branch: &Branch| {
+            visits.get(&(branch.file.as_str(), branch.line)).copied().unwrap_or(0)
+        };
+        branches.sort_by_cached_key(|branch| {
+            (u64::MAX - count(branch), branch.file.clone(), branch.line)
+        });
         for branch in &branches {
-            let times = if count(branch) == 0 { "never".to_owned() } else { count(branch).to_string() };
+            let times =
+                if count(branch) == 0 { "never".to_owned() } else { count(branch).to_string() };
             writeln!(out, "{times:>9} {}:{} {}", branch.file, branch.line, branch.message)?;
         }
         let reached = branches.iter().filter(|branch| count(branch) > 0).count();
@@ -76,8 +81,10 @@ fn find_branches(root: &Path, path: &str, branches: &mut Vec<Branch>) -> io::Res
                 && !line.contains("_error!(")
                 && !line.contains("//")
             {
-                let message =
-                    lines[index..].iter().find_map(|line| line.split('"').nth(1)).unwrap_or_default();
+                let message = lines[index..]
+                    .iter()
+                    .find_map(|line| line.split('"').nth(1))
+                    .unwrap_or_default();
                 let line = u32::try_from(index + 1).unwrap_or(0);
                 branches.push(Branch { file: path.to_owned(), line, message: message.to_owned() });
             }

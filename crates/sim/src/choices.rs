@@ -1,7 +1,8 @@
 //! [`SeedChoices`]: the features and settings that a seed turns on.
 //!
-//! Each seed has only some of the features (swarm testing, Groce et al. 2012), because one feature often hides the errors of another one.
-//! A choice depends only on the seed and on its name. So a new choice does not change the others, and each one can be turned off alone.
+//! Each seed has only some of the features (swarm testing, Groce et al. 2012), because one feature
+//! often hides the errors of another one. A choice depends only on the seed and on its name. So a
+//! new choice does not change the others, and each one can be turned off alone.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -19,10 +20,14 @@ const ON: &str = "on";
 /// The name of the choice that selects a [`WorldKind`].
 const WORLD: &str = "world";
 
-/// A theme is a set of features and settings that interact in the same code. They are listed by the suffixes of their names. Three of them
-/// would rarely be on together by chance, so half of the seeds have a theme.
+/// A theme is a set of features and settings that interact in the same code. They are listed by the
+/// suffixes of their names. Three of them would rarely be on together by chance, so half of the
+/// seeds have a theme.
 const THEMES: [(&str, &[&str]); 8] = [
-    ("old-brokers", &["stale-metadata", "versions", "versions/Produce", "versions/Fetch", "topic-recreated"]),
+    (
+        "old-brokers",
+        &["stale-metadata", "versions", "versions/Produce", "versions/Fetch", "topic-recreated"],
+    ),
     (
         "sequences",
         &[
@@ -41,7 +46,14 @@ const THEMES: [(&str, &[&str]); 8] = [
     ),
     (
         "links",
-        &["link/narrow", "link/changes", "link/lasting", "link/size-limit", "response-limit", "/floods"],
+        &[
+            "link/narrow",
+            "link/changes",
+            "link/lasting",
+            "link/size-limit",
+            "response-limit",
+            "/floods",
+        ],
     ),
     (
         "addresses",
@@ -80,8 +92,21 @@ const THEMES: [(&str, &[&str]); 8] = [
             "large-world",
         ],
     ),
-    ("disks", &["retention", "compaction", "empty-disk", "damaged-disk", "outage", "delete-records"]),
-    ("pauses", &["/idles", "/freezes", "/connections.max.idle.ms", "/retries", "/linger.ms", "wire/silent"]),
+    (
+        "disks",
+        &["retention", "compaction", "empty-disk", "damaged-disk", "outage", "delete-records"],
+    ),
+    (
+        "pauses",
+        &[
+            "/idles",
+            "/freezes",
+            "/connections.max.idle.ms",
+            "/retries",
+            "/linger.ms",
+            "wire/silent",
+        ],
+    ),
 ];
 /// The least share of a theme's seeds that have each of its features, in percent.
 const THEME_PERCENT: u64 = 60;
@@ -109,7 +134,8 @@ impl Forced {
         self.values.insert(name.to_owned(), Some(value.to_owned()));
     }
 
-    /// Turns off a choice. `PREFIX*` turns off all choices with this prefix, except for those that are turned on by name.
+    /// Turns off a choice. `PREFIX*` turns off all choices with this prefix, except for those that
+    /// are turned on by name.
     pub fn turn_off(&mut self, name: &str) {
         match name.strip_suffix('*') {
             Some(prefix) => self.off_prefixes.push(prefix.to_owned()),
@@ -118,7 +144,8 @@ impl Forced {
     }
 
     fn is_on(&self, name: &str) -> Option<bool> {
-        let by_prefix = || self.off_prefixes.iter().any(|prefix| name.starts_with(prefix)).then_some(false);
+        let by_prefix =
+            || self.off_prefixes.iter().any(|prefix| name.starts_with(prefix)).then_some(false);
         self.values.get(name).map(Option::is_some).or_else(by_prefix)
     }
 
@@ -127,7 +154,8 @@ impl Forced {
     }
 }
 
-/// The random decisions that a seed makes, such as which features and faults are on. Clones share the list of the choices that were made.
+/// The random decisions that a seed makes, such as which features and faults are on. Clones share
+/// the list of the choices that were made.
 #[derive(Clone)]
 pub struct SeedChoices {
     seed: u64,
@@ -152,7 +180,8 @@ impl SeedChoices {
             enabled: Arc::default(),
         };
         choices.world = choices.draw_world();
-        let mut of_world = Forced::with(choices.world.small_world().map_or(&[], |world| world.fixed_choices));
+        let mut of_world =
+            Forced::with(choices.world.small_world().map_or(&[], |world| world.fixed_choices));
         if choices.world == WorldKind::Destructive {
             // One kind of damage is certain, and the seed draws the others like any feature.
             of_world = Forced::with(choices.rng("damage").pick(&DAMAGES));
@@ -161,7 +190,8 @@ impl SeedChoices {
         choices.of_world = Arc::new(of_world);
         let names: Vec<_> = THEMES.iter().flat_map(|(name, _)| ["none", name]).collect();
         let drawn = choices.pick("theme", &names);
-        choices.theme = THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
+        choices.theme =
+            THEMES.iter().find(|(name, _)| *name == drawn).map_or(&[], |(_, theme)| theme);
         choices
     }
 
@@ -170,9 +200,14 @@ impl SeedChoices {
             return self.pick(WORLD, &Vec::from_iter(WorldKind::all()));
         }
         // A small world would turn off most of what the caller's own choices need.
-        let has_own_choices =
-            self.forced.values.iter().any(|(name, value)| value.is_some() && name != "no-inventions");
-        if has_own_choices || [WORLD, "faults"].iter().any(|name| self.forced.is_on(name) == Some(false)) {
+        let has_own_choices = self
+            .forced
+            .values
+            .iter()
+            .any(|(name, value)| value.is_some() && name != "no-inventions");
+        if has_own_choices
+            || [WORLD, "faults"].iter().any(|name| self.forced.is_on(name) == Some(false))
+        {
             return WorldKind::Random;
         }
         let world = WorldKind::draw(&mut self.rng(WORLD));
@@ -188,21 +223,23 @@ impl SeedChoices {
         self.world
     }
 
-    /// Whether a choice is on that destroys data. In a world that is not destructive, only the caller can have turned it on.
+    /// Whether a choice is on that destroys data. In a world that is not destructive, only the
+    /// caller can have turned it on.
     #[must_use]
     pub fn destroys_data(&self) -> bool {
         let enabled = self.enabled.lock();
         DAMAGES.iter().any(|damage| enabled.contains_key(damage[0]))
     }
 
-    /// Whether the run is long, with more brokers, clients and partitions. Most defects also show in small runs, which cost much less.
+    /// Whether the run is long, with more brokers, clients and partitions. Most defects also show
+    /// in small runs, which cost much less.
     #[must_use]
     pub fn is_large_world(&self) -> bool {
         self.has("large-world", 20)
     }
 
-    /// Whether a consumer group has many members with unequal subscriptions to many partitions. Only there must a sticky assignor move a
-    /// partition more than once.
+    /// Whether a consumer group has many members with unequal subscriptions to many partitions.
+    /// Only there must a sticky assignor move a partition more than once.
     #[must_use]
     pub fn has_crowded_group(&self) -> bool {
         self.has("crowded-group", 8)
@@ -232,10 +269,12 @@ impl SeedChoices {
         self.stream("chance", name)
     }
 
-    /// Each kind of draw has its own stream for a name. Otherwise a rare feature, which is on only if its first random number is small,
-    /// would draw the share of its settings from that same small number, and always get the fewest of them.
+    /// Each kind of draw has its own stream for a name. Otherwise a rare feature, which is on only
+    /// if its first random number is small, would draw the share of its settings from that same
+    /// small number, and always get the fewest of them.
     fn stream(&self, kind: &str, name: &str) -> SimRng {
-        let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+        let hash =
+            |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         let bytes = kind.bytes().chain([0]).chain(name.bytes());
         SimRng::new(bytes.fold(SimRng::new(self.seed).number(), hash))
     }
@@ -244,15 +283,17 @@ impl SeedChoices {
     #[must_use]
     pub fn has(&self, name: &str, percent: u64) -> bool {
         let percent = percent.max(self.least_percent(name));
-        let is_on = self.is_fixed(name).unwrap_or_else(|| self.stream("feature", name).percent(percent));
+        let is_on =
+            self.is_fixed(name).unwrap_or_else(|| self.stream("feature", name).percent(percent));
         if is_on {
             self.note(name, ON);
         }
         is_on
     }
 
-    /// Selects one of `items`. The first one should be the plainest: it is the result if the choice is turned off. The name of an item is
-    /// its `Debug` text, in any case and with or without hyphens.
+    /// Selects one of `items`. The first one should be the plainest: it is the result if the choice
+    /// is turned off. The name of an item is its `Debug` text, in any case and with or without
+    /// hyphens.
     ///
     /// # Panics
     /// `items` is empty, or the forced value is none of them.
@@ -283,11 +324,13 @@ impl SeedChoices {
             let mut rng = self.stream("setting", &name);
             // The tables with boundary values stay rare.
             let least = if setting.percent >= 10 { self.least_percent(&name) * 100 } else { 0 };
-            let is_drawn = rng.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
+            let is_drawn =
+                rng.below(10_000) < least.max(setting.percent * share) || setting.percent >= 100;
             if !self.is_fixed(&name).unwrap_or(is_drawn) {
                 continue;
             }
-            if let Some(value) = self.fixed_value(&name).map(str::to_owned).or_else(|| setting.draw(&mut rng))
+            if let Some(value) =
+                self.fixed_value(&name).map(str::to_owned).or_else(|| setting.draw(&mut rng))
             {
                 self.note(&name, &value);
                 drawn.set(setting.name, value);
@@ -345,7 +388,8 @@ impl Setting {
         Self { name, values: Values::OneOf(values), percent: Self::PERCENT }
     }
 
-    /// A number from `low` to `high`. Each end has a share of 10 %, and the other values are spread evenly over the magnitudes.
+    /// A number from `low` to `high`. Each end has a share of 10 %, and the other values are spread
+    /// evenly over the magnitudes.
     #[must_use]
     pub const fn range(name: &'static str, low: i64, high: i64) -> Self {
         Self { name, values: Values::Range(low, high), percent: Self::PERCENT }
@@ -430,18 +474,28 @@ impl DrawnSettings {
     }
 }
 
-/// Checks that each of a product's settings is drawn or has a reason why not, and that `tables` name no other setting.
+/// Checks that each of a product's settings is drawn or has a reason why not, and that `tables`
+/// name no other setting.
 ///
 /// # Panics
 /// That is not the case.
 pub fn assert_complete<'a>(names: impl IntoIterator<Item = &'a str>, tables: &[&[Setting]]) {
     let names: Vec<&str> = names.into_iter().collect();
-    let listed =
-        || tables.iter().copied().flatten().filter(|setting| !matches!(setting.values, Values::NotDrawn("")));
+    let listed = || {
+        tables
+            .iter()
+            .copied()
+            .flatten()
+            .filter(|setting| !matches!(setting.values, Values::NotDrawn("")))
+    };
     let missing: Vec<_> =
         names.iter().filter(|name| listed().all(|setting| setting.name != **name)).collect();
-    assert!(missing.is_empty(), "the simulation must draw these settings, or say why not: {missing:?}");
-    let unknown: Vec<_> = listed().map(Setting::name).filter(|name| !names.contains(name)).collect();
+    assert!(
+        missing.is_empty(),
+        "the simulation must draw these settings, or say why not: {missing:?}"
+    );
+    let unknown: Vec<_> =
+        listed().map(Setting::name).filter(|name| !names.contains(name)).collect();
     assert!(unknown.is_empty(), "these settings do not exist: {unknown:?}");
 }
 
@@ -471,13 +525,21 @@ mod tests {
     #[test]
     fn listed_choices_give_the_same_world() {
         let play = |choices: &SeedChoices| {
-            (choices.settings("producer", TABLE), choices.has("a", 50), choices.pick("b", &[1, 2, 3]))
+            (
+                choices.settings("producer", TABLE),
+                choices.has("a", 50),
+                choices.pick("b", &[1, 2, 3]),
+            )
         };
         for seed in 0..50 {
-            let (choices, mut forced) = (SeedChoices::new(seed, Forced::default()), Forced::default());
+            let (choices, mut forced) =
+                (SeedChoices::new(seed, Forced::default()), Forced::default());
             let world = play(&choices);
             forced.turn_off("*");
-            choices.enabled().iter().for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
+            choices
+                .enabled()
+                .iter()
+                .for_each(|(name, value)| forced.turn_on(&format!("{name}={value}")));
             assert_eq!(play(&SeedChoices::new(seed + 1, forced)), world);
         }
     }
@@ -485,9 +547,14 @@ mod tests {
     #[test]
     fn only_a_destructive_world_destroys_data() {
         for seed in 0..300 {
-            let destroys =
-                |choices| Plan::random(SeedChoices::new(seed, Forced::with(choices))).choices.destroys_data();
-            assert_eq!((destroys(&[]), destroys(&["world=destructive"])), (false, true), "seed {seed}");
+            let destroys = |choices| {
+                Plan::random(SeedChoices::new(seed, Forced::with(choices))).choices.destroys_data()
+            };
+            assert_eq!(
+                (destroys(&[]), destroys(&["world=destructive"])),
+                (false, true),
+                "seed {seed}"
+            );
         }
     }
 
@@ -495,7 +562,8 @@ mod tests {
     fn rare_feature_gets_as_many_settings_as_any_other() {
         let all_choices = (0..4_000).map(|seed| SeedChoices::new(seed, Forced::default()));
         let with_feature: Vec<_> = all_choices.filter(|choices| choices.has("rare", 10)).collect();
-        let has_setting = |choices: &&SeedChoices| choices.settings("rare", TABLE).get("acks").is_some();
+        let has_setting =
+            |choices: &&SeedChoices| choices.settings("rare", TABLE).get("acks").is_some();
         let percent = with_feature.iter().filter(has_setting).count() * 100 / with_feature.len();
         assert!((15..=28).contains(&percent), "{percent} % instead of about 21 %");
     }

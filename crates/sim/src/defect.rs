@@ -6,21 +6,26 @@ use milena_protocol::messages::{
     EndTxnRequest, FetchRequest, OffsetCommitRequest, ProduceRequest, ShareAcknowledgeRequest,
     SyncGroupRequest, TxnOffsetCommitRequest, UpdateMetadataRequest,
 };
-use milena_protocol::{ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request};
+use milena_protocol::{
+    ApiKey, Decoder, Message, Request, RequestHead, decode_request_head, encode_request,
+};
 
 /// Every n-th fetch is affected, so that most of the run is correct.
 const FETCHES_PER_SKIP: i32 = 20;
 
-/// An error in all brokers. It is simulated by changing the requests that they receive, not their code.
+/// An error in all brokers. It is simulated by changing the requests that they receive, not their
+/// code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defect {
     /// A broker ignores the topics in UpdateMetadata.
     LostMetadata,
-    /// Records are acknowledged before the followers have them, although the producer uses acks=all.
+    /// Records are acknowledged before the followers have them, although the producer uses
+    /// acks=all.
     EarlyAcknowledgement,
     /// Some fetch responses start one offset too late.
     SkippedRecord,
-    /// A leader does not report that a follower has different records, so the follower does not truncate its log.
+    /// A leader does not report that a follower has different records, so the follower does not
+    /// truncate its log.
     MissingTruncation,
     /// The coordinator gives all members the same assignment.
     SharedAssignment,
@@ -68,7 +73,8 @@ impl Defect {
                 encode(&head, &request)
             }
             (Self::ShiftedCommit(shift), ApiKey::OffsetCommit) => {
-                let mut request = OffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
+                let mut request =
+                    OffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
                 request
                     .topics
                     .iter_mut()
@@ -77,7 +83,8 @@ impl Defect {
                 encode(&head, &request)
             }
             (Self::ShiftedCommit(shift), ApiKey::TxnOffsetCommit) => {
-                let mut request = TxnOffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
+                let mut request =
+                    TxnOffsetCommitRequest::decode(&mut decoder, head.api_version).ok()?;
                 for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                     partition.committed_offset += shift;
                 }
@@ -96,9 +103,11 @@ impl Defect {
                 encode(&head, &FetchRequest { isolation_level: 0, ..request })
             }
             (Self::MistakenAcknowledgement(sent, stored), ApiKey::ShareAcknowledge) => {
-                let mut request = ShareAcknowledgeRequest::decode(&mut decoder, head.api_version).ok()?;
+                let mut request =
+                    ShareAcknowledgeRequest::decode(&mut decoder, head.api_version).ok()?;
                 let partitions = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-                for batch in partitions.flat_map(|partition| &mut partition.acknowledgement_batches) {
+                for batch in partitions.flat_map(|partition| &mut partition.acknowledgement_batches)
+                {
                     if batch.acknowledge_types == [sent as i8] {
                         batch.acknowledge_types = vec![stored as i8];
                     }
@@ -111,7 +120,8 @@ impl Defect {
 }
 
 fn encode<R: Request>(head: &RequestHead, request: &R) -> Option<Bytes> {
-    let frame = encode_request(request, head.api_version, head.correlation_id, head.client_id.as_deref());
+    let frame =
+        encode_request(request, head.api_version, head.correlation_id, head.client_id.as_deref());
     // The network does not include the length prefix.
     frame.ok().map(|frame| frame.to_bytes().slice(4..))
 }

@@ -104,7 +104,8 @@ pub enum Fault {
         /// Which.
         broker: i32,
     },
-    /// fsync fails on a broker's disk. Afterwards the broker recovers its logs, or restarts before it can.
+    /// fsync fails on a broker's disk. Afterwards the broker recovers its logs, or restarts before
+    /// it can.
     FsyncFails {
         /// Which.
         broker: i32,
@@ -162,7 +163,9 @@ impl Fault {
         let sim = &sim;
         note!(sim.trace, "fault: {self:?} for {lasts:?}");
         match self {
-            Self::Kill { broker, is_abrupt } => down(sim, broker, Ending::Killed { is_abrupt }, lasts).await,
+            Self::Kill { broker, is_abrupt } => {
+                down(sim, broker, Ending::Killed { is_abrupt }, lasts).await
+            }
             Self::Unplug { broker } => down(sim, broker, Ending::Unplugged, lasts).await,
             Self::PowerCut { broker } => down(sim, broker, Ending::PowerCut, lasts).await,
             Self::TornWrite { broker, operations } => {
@@ -226,15 +229,19 @@ impl Fault {
                 sleep(lasts).await;
                 with(sim, broker, |host| host.set_stale(None));
                 if staleness == Staleness::Deaf {
-                    // Restart the broker, because only a new session makes the controller send all metadata.
+                    // Restart the broker, because only a new session makes the controller send all
+                    // metadata.
                     down(sim, broker, Ending::Killed { is_abrupt: false }, ms(100)).await;
                 }
             }
             Self::Damaged { broker, how, damage } => damage.apply(sim, broker, how, lasts).await,
             Self::Outage { how, is_wiped } => outage::apply(sim, how, is_wiped, lasts).await,
             Self::Skew { broker, ms } => {
-                let largest =
-                    sim.history().cluster.clock_skew_max.max(Duration::from_millis(ms.unsigned_abs()));
+                let largest = sim
+                    .history()
+                    .cluster
+                    .clock_skew_max
+                    .max(Duration::from_millis(ms.unsigned_abs()));
                 sim.history().cluster.clock_skew_max = largest;
                 with(sim, broker, |host| host.skew_clock(ms));
                 sleep(lasts).await;
@@ -302,11 +309,19 @@ pub(crate) async fn stop(sim: &Arc<Sim>, host: &Host, how: Stop) {
         });
         let Some(leaving) = leaving else { return };
         let in_time = timeout(Duration::from_secs(10), has_left).await;
-        note!(sim.trace, "b{} has {}", host.id, if in_time.is_ok() { "left" } else { "not left in time" });
+        note!(
+            sim.trace,
+            "b{} has {}",
+            host.id,
+            if in_time.is_ok() { "left" } else { "not left in time" }
+        );
         leaving.abort();
     }
-    host.end(sim, if how == Stop::PowerCut { Ending::PowerCut } else { Ending::Killed { is_abrupt: false } })
-        .await;
+    host.end(
+        sim,
+        if how == Stop::PowerCut { Ending::PowerCut } else { Ending::Killed { is_abrupt: false } },
+    )
+    .await;
 }
 
 async fn leave(sim: &Arc<Sim>, broker: i32, lasts: Duration) {

@@ -20,19 +20,19 @@ use milena_protocol::records::RecordHeader;
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
 pub use archive::{
-    Archive, ArchivedLog, Compactable, ForgottenProducer, Loss, Removal, UnderReplicatedCommit, batch_at,
-    is_same, records_of,
+    Archive, ArchivedLog, Compactable, ForgottenProducer, Loss, Removal, UnderReplicatedCommit,
+    batch_at, is_same, records_of,
 };
 pub use consumers::{
-    CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId, NO_PARTITION, Owned,
-    Partition, Release, Step,
+    CommitResponse, ConsumerEvent, ConsumerHistory, ConsumerId, ConsumerState, EventId,
+    NO_PARTITION, Owned, Partition, Release, Step,
 };
 pub use excuse::Excuse;
 pub use groups::GroupHistory;
 pub use processors::{CallEnd, DEAD_LETTER_TOPIC, ProcessorRules, WorkMetrics, WorkStep};
 pub use producers::{
-    Content, Failure, HeldMemory, Outcome, Overrun, ProduceAttempt, ProducerHistory, ProducerPromises,
-    ProducerWorld, Queued, Sent,
+    Content, Failure, HeldMemory, Outcome, Overrun, ProduceAttempt, ProducerHistory,
+    ProducerPromises, ProducerWorld, Queued, Sent,
 };
 pub use programs::{FirstInit, InputId, Instance, ProgramError};
 pub use promises::{ClusterHistory, StoredLog};
@@ -42,7 +42,8 @@ pub use transactions::{
     TransactionRules,
 };
 
-/// The lowest version of each API with which all features work. All other APIs must work in their versions of Kafka 2.1.
+/// The lowest version of each API with which all features work. All other APIs must work in their
+/// versions of Kafka 2.1.
 const NEEDED_VERSIONS: [(ApiKey, i16); 14] = [
     // Topic ids, by which share groups and KIP-848 groups assign their partitions.
     (ApiKey::Metadata, 10),
@@ -56,7 +57,8 @@ const NEEDED_VERSIONS: [(ApiKey, i16); 14] = [
     (ApiKey::ConsumerGroupHeartbeat, 1),
     // Offsets that no open transaction can still change (KIP-447).
     (ApiKey::OffsetFetch, 7),
-    // A new epoch for a running producer needs version 3 (KIP-360), and two-phase commit version 6 (KIP-939).
+    // A new epoch for a running producer needs version 3 (KIP-360), and two-phase commit version 6
+    // (KIP-939).
     (ApiKey::InitProducerId, 6),
     // Transaction version 2, of which a newer broker has told the producer (KIP-890).
     (ApiKey::Produce, 12),
@@ -76,7 +78,8 @@ pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The log of the share coordinator.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
-/// A hash of the key, the value and the headers of a record. It must stay the same from `send` through the log to `poll`.
+/// A hash of the key, the value and the headers of a record. It must stay the same from `send`
+/// through the log to `poll`.
 pub fn content_hash<'a>(
     key: Option<&[u8]>,
     value: Option<&[u8]>,
@@ -110,7 +113,8 @@ pub struct InjectedError {
     pub api: ApiKey,
     /// The error.
     pub code: ErrorCode,
-    /// Whether Kafka really sends it there, and a client must recover from it by itself. It is then no cause of a program's error.
+    /// Whether Kafka really sends it there, and a client must recover from it by itself. It is then
+    /// no cause of a program's error.
     pub is_recoverable: bool,
 }
 
@@ -132,7 +136,8 @@ impl RecordId {
         Some(Self { producer, number })
     }
 
-    /// The id of a record. It is at the start of the value, or in the key if the value is empty or null.
+    /// The id of a record. It is at the start of the value, or in the key if the value is empty or
+    /// null.
     #[must_use]
     pub fn of(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Self> {
         Self::parse(value.filter(|value| !value.is_empty()).or(key)?)
@@ -162,7 +167,8 @@ pub struct Read {
     pub content: (i64, u64),
 }
 
-/// An offset that a broker has rejected, although a broker had reported a higher high watermark before.
+/// An offset that a broker has rejected, although a broker had reported a higher high watermark
+/// before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Refused {
     /// The time since the start of the run.
@@ -224,7 +230,8 @@ pub struct History {
     pub expected_errors: Vec<ErrorCode>,
     /// The errors that the proxy has put into responses.
     pub injected_errors: Vec<InjectedError>,
-    /// The APIs that the proxy has made look old, each with the highest version that it has offered.
+    /// The APIs that the proxy has made look old, each with the highest version that it has
+    /// offered.
     pub old_versions: BTreeMap<ApiKey, i16>,
     /// By machine: when its connections were closed, by either side.
     pub disconnects: BTreeMap<u32, Vec<Duration>>,
@@ -258,15 +265,18 @@ pub struct History {
     pub producers: BTreeMap<u32, ProducerHistory>,
     /// Offsets that brokers have rejected by mistake.
     pub refused: Vec<Refused>,
-    /// When the dead broker's session expired, so that its partitions got new leaders. Set only if one dead host is the run's only fault.
+    /// When the dead broker's session expired, so that its partitions got new leaders. Set only if
+    /// one dead host is the run's only fault.
     pub failed_over_at: Option<Duration>,
     /// When the last fault was healed.
     pub healed_at: Duration,
     /// The end of the longest throttle in a Fetch response. Removing the quota does not shorten it.
     pub fetch_throttled_until: Duration,
-    /// What was still wrong with the replicas or the consumers when the run stopped waiting for them.
+    /// What was still wrong with the replicas or the consumers when the run stopped waiting for
+    /// them.
     pub unrecovered: Option<String>,
-    /// The errors of calls that need no cause, such as a `close` with too little time. They only must not admit a bug.
+    /// The errors of calls that need no cause, such as a `close` with too little time. They only
+    /// must not admit a bug.
     pub ignored_errors: Vec<Failure>,
     /// Errors of the simulation itself.
     pub broken: Vec<String>,
@@ -280,15 +290,17 @@ impl History {
             .map(|(_, sent)| sent)
     }
 
-    /// Whether the error with this text names an API for which an old broker has lacked a version that a client can need.
+    /// Whether the error with this text names an API for which an old broker has lacked a version
+    /// that a client can need.
     pub fn lacks_version_for(&self, error: &str) -> bool {
         NEEDED_VERSIONS.iter().any(|(api, needed)| {
-            self.old_versions.get(api).is_some_and(|offered| offered < needed) && error.contains(api.name())
+            self.old_versions.get(api).is_some_and(|offered| offered < needed)
+                && error.contains(api.name())
         })
     }
 
-    /// Whether no member of the group may watch for new partitions. Before JoinGroup 9 (KIP-814), a static leader that starts again is a
-    /// follower (KAFKA-13435).
+    /// Whether no member of the group may watch for new partitions. Before JoinGroup 9 (KIP-814), a
+    /// static leader that starts again is a follower (KAFKA-13435).
     #[must_use]
     pub fn may_lack_group_leader(&self) -> bool {
         self.group.has_reused_assignment()
@@ -314,12 +326,19 @@ impl History {
         advances.get(advances.partition_point(|(end, _)| *end <= offset)).map(|(_, at)| *at)
     }
 
-    /// Whether the broker was the leader of the partition in this epoch. A consumer may also fetch from followers (KIP-392), which may lag
-    /// behind.
+    /// Whether the broker was the leader of the partition in this epoch. A consumer may also fetch
+    /// from followers (KIP-392), which may lag behind.
     #[must_use]
-    pub fn is_leader(&self, broker: i32, topic_id: Uuid, partition: i32, leader_epoch: i32) -> bool {
+    pub fn is_leader(
+        &self,
+        broker: i32,
+        topic_id: Uuid,
+        partition: i32,
+        leader_epoch: i32,
+    ) -> bool {
         let is_epoch = |leader: &&Leader| {
-            (leader.topic_id, leader.partition, leader.leader_epoch) == (topic_id, partition, leader_epoch)
+            (leader.topic_id, leader.partition, leader.leader_epoch)
+                == (topic_id, partition, leader_epoch)
         };
         self.leaders.iter().find(is_epoch).is_none_or(|leader| leader.broker == broker)
     }

@@ -39,7 +39,8 @@ struct Arguments {
     /// Also print the log messages of the brokers
     #[arg(long, requires = "trace")]
     logs: bool,
-    /// Give the brokers an error that the checkers must find: early-acknowledgement, swapped-end, accepted-release, released-accept
+    /// Give the brokers an error that the checkers must find: early-acknowledgement, swapped-end,
+    /// accepted-release, released-accept
     #[arg(long, value_name = "NAME", requires = "seed", value_parser = parse_defect)]
     defect: Option<Defect>,
     /// Turn a feature on, or set a choice or a setting
@@ -48,10 +49,12 @@ struct Arguments {
     /// Turn a feature off, or leave a setting at its default. A name that ends with * is a prefix
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     without: Vec<String>,
-    /// Turn off all features and settings that the seed's first error does not need, and list the others
+    /// Turn off all features and settings that the seed's first error does not need, and list the
+    /// others
     #[arg(long, requires = "seed")]
     shrink: bool,
-    /// Run each seed again without the features that Java's client lacks, such as growing batches, and count how often they help or hurt
+    /// Run each seed again without the features that Java's client lacks, such as growing batches,
+    /// and count how often they help or hurt
     #[arg(long, conflicts_with = "seed")]
     compare: bool,
     /// Start no further seed after one has failed
@@ -81,7 +84,9 @@ fn main() -> Result<ExitCode> {
     }
     let branches = arguments.branches.then(BranchCounter::default);
     if let Some(branches) = &branches {
-        tracing::subscriber::set_global_default(tracing_subscriber::registry().with(branches.clone()))?;
+        tracing::subscriber::set_global_default(
+            tracing_subscriber::registry().with(branches.clone()),
+        )?;
     }
     count_panics();
     std::thread::spawn(move || end_at_hang(Duration::from_secs(arguments.hang_timeout)));
@@ -120,11 +125,14 @@ fn run(seed: u64, options: Options) -> Report {
     report
 }
 
-/// Ends the process when a seed hangs. Virtual time cannot end an endless loop or a deadlock, because it stands still then.
+/// Ends the process when a seed hangs. Virtual time cannot end an endless loop or a deadlock,
+/// because it stands still then.
 fn end_at_hang(timeout: Duration) {
     loop {
         std::thread::sleep(Duration::from_secs(1));
-        if let Some((seed, _)) = RUNNING.lock().iter().find(|(_, started)| started.elapsed() > timeout) {
+        if let Some((seed, _)) =
+            RUNNING.lock().iter().find(|(_, started)| started.elapsed() > timeout)
+        {
             // Avoid standard output, because the hanging thread may be holding its lock.
             let _unread = writeln!(
                 std::io::stderr(),
@@ -135,10 +143,13 @@ fn end_at_hang(timeout: Duration) {
     }
 }
 
-/// Turns off as many choices as possible, as long as the run has the same kind of error. Tries large groups of choices first.
+/// Turns off as many choices as possible, as long as the run has the same kind of error. Tries
+/// large groups of choices first.
 fn shrink(seed: u64, mut options: Options) -> Options {
     let mut report = run(seed, options.clone());
-    let Some(wanted) = report.violations.first().map(|violation| kind(violation)) else { return options };
+    let Some(wanted) = report.violations.first().map(|violation| kind(violation)) else {
+        return options;
+    };
     let mut group_size = report.choices.len();
     while group_size > 1 {
         group_size = group_size.div_ceil(3);
@@ -157,7 +168,11 @@ fn shrink(seed: u64, mut options: Options) -> Options {
 
 /// The kind of an error: its text up to the first colon, without numbers.
 fn kind(violation: &str) -> String {
-    violation.chars().take_while(|letter| *letter != ':').filter(|letter| !letter.is_ascii_digit()).collect()
+    violation
+        .chars()
+        .take_while(|letter| *letter != ':')
+        .filter(|letter| !letter.is_ascii_digit())
+        .collect()
 }
 
 fn parse_defect(name: &str) -> Result<Defect, String> {
@@ -171,7 +186,8 @@ fn parse_defect(name: &str) -> Result<Defect, String> {
 }
 
 fn parse_range(text: &str) -> Result<Range<u64>> {
-    let (first, last) = text.split_once("..").context("--seeds wants a range, for instance 0..200")?;
+    let (first, last) =
+        text.split_once("..").context("--seeds wants a range, for instance 0..200")?;
     let range = first.parse()?..last.parse()?;
     if range.is_empty() {
         bail!("--seeds {text} is empty");
@@ -220,10 +236,17 @@ fn play_all(seeds: Range<u64>, options: &Options, arguments: &Arguments) -> Resu
     write!(out, "{}{}", tally.into_inner(), statistics.into_inner())?;
     let mut times = times.into_inner();
     times.sort_unstable();
-    let slowest =
-        times.iter().rev().take(5).map(|(took, seed, steps)| format!("{seed} ({took:.1?}, {steps} steps)"));
+    let slowest = times
+        .iter()
+        .rev()
+        .take(5)
+        .map(|(took, seed, steps)| format!("{seed} ({took:.1?}, {steps} steps)"));
     writeln!(out, "the slowest seeds: {}", slowest.collect::<Vec<_>>().join(", "))?;
-    writeln!(out, "{count} seeds in {took:.1?}, {:.0} a second", count as f64 / took.as_secs_f64())?;
+    writeln!(
+        out,
+        "{count} seeds in {took:.1?}, {:.0} a second",
+        count as f64 / took.as_secs_f64()
+    )?;
     if !failed.is_empty() {
         writeln!(out, "{} failed: {failed:?}", failed.len())?;
     }

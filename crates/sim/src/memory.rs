@@ -1,13 +1,15 @@
 //! Counts the heap memory of each simulated process.
 //!
-//! All processes of a run share one thread. So each allocation has a header with the [`Account`] that was charged for it.
+//! All processes of a run share one thread. So each allocation has a header with the [`Account`]
+//! that was charged for it.
 
 #![allow(unsafe_code, reason = "an allocator needs it")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The number of accounts of a thread. They are reused in turn. Account 0 is for the simulation itself.
+/// The number of accounts of a thread. They are reused in turn. Account 0 is for the simulation
+/// itself.
 const ACCOUNTS: usize = 4_096;
 
 thread_local! {
@@ -33,7 +35,8 @@ impl Account {
     }
 }
 
-/// Selects the account for new allocations until it is dropped. It must not be held across an `await`.
+/// Selects the account for new allocations until it is dropped. It must not be held across an
+/// `await`.
 #[derive(Debug)]
 pub(crate) struct AccountGuard {
     before: usize,
@@ -72,7 +75,8 @@ fn book(account: usize, bytes: isize) {
     }
 }
 
-// SAFETY: each block comes from `System`, and is the caller's layout behind an aligned `usize`. The same layout gives the same header.
+// SAFETY: each block comes from `System`, and is the caller's layout behind an aligned `usize`. The
+// same layout gives the same header.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let Some((whole, header)) = with_header(layout) else { return std::ptr::null_mut() };

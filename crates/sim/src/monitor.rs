@@ -20,7 +20,8 @@ pub(crate) async fn watch_brokers(sim: Arc<Sim>) {
         if !Arc::ptr_eq(&std::mem::replace(&mut known, Arc::clone(&state)), &state) {
             sim.note_log_configs();
         }
-        for host in sim.hosts.iter().filter(|host| host.disk.is_powered_off() && host.is_running()) {
+        for host in sim.hosts.iter().filter(|host| host.disk.is_powered_off() && host.is_running())
+        {
             host.end(&sim, Ending::PowerCut).await;
             let down = sim.rng("down-time", host.id).time(Duration::ZERO, DOWN_MAX);
             let (sim, host) = (Arc::clone(&sim), Arc::clone(host));

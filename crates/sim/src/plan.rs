@@ -28,7 +28,8 @@ pub use crate::history::TOPIC;
 pub use cluster::ClusterPlan;
 pub(crate) use consumers::SUBSCRIPTIONS;
 pub use consumers::{
-    CommitStyle, ConsumerPlan, ConsumersPlan, ReadStyle, SIDE_TOPIC, Selection, SideTopic, UsagePattern,
+    CommitStyle, ConsumerPlan, ConsumersPlan, ReadStyle, SIDE_TOPIC, Selection, SideTopic,
+    UsagePattern,
 };
 pub use coordinator::{CoordinatorPlan, Protocols};
 pub use faults::FaultKind;
@@ -38,7 +39,9 @@ pub use programs::ProgramPlan;
 pub use share_groups::SharePlan;
 pub(crate) use share_groups::{DEAD_LETTERS, SHARE_GROUP};
 pub use transactions::{LEDGER, OUTPUT, TransactionPlan};
-pub(crate) use transactions::{OWN_BATCH_BYTES_MAX, OWN_PARTITIONS, PROCESSOR_GROUP, RENEWAL_INTERVAL};
+pub(crate) use transactions::{
+    OWN_BATCH_BYTES_MAX, OWN_PARTITIONS, PROCESSOR_GROUP, RENEWAL_INTERVAL,
+};
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -81,7 +84,8 @@ pub struct Plan {
     pub cluster: ClusterPlan,
     /// The ids of the brokers.
     pub brokers: Vec<i32>,
-    /// The difference between the ids of a broker and its replacement. 0 if there are no replacements.
+    /// The difference between the ids of a broker and its replacement. 0 if there are no
+    /// replacements.
     pub spare_ids: i32,
     /// The initial number of partitions.
     pub partitions: i32,
@@ -89,7 +93,8 @@ pub struct Plan {
     pub partitions_max: i32,
     /// The brokers' default of `min.insync.replicas`, unless `cluster` has another one.
     pub min_in_sync: usize,
-    /// When brokers call fsync. Only with [`FsyncPolicy::EveryBatch`] do records survive a power failure.
+    /// When brokers call fsync. Only with [`FsyncPolicy::EveryBatch`] do records survive a power
+    /// failure.
     pub fsync: FsyncPolicy,
     /// `broker.session.timeout.ms`.
     pub session_timeout: Duration,
@@ -118,8 +123,19 @@ impl Plan {
     pub fn random(choices: SeedChoices) -> Self {
         use Workload::{Consumers, Group, ShareGroup, Transactions};
         let workloads: &[_] = match choices.world() {
-            WorldKind::LoadingCoordinator => &[Group, Group, Transactions, Transactions, ShareGroup],
-            _ => &[Consumers, Consumers, Consumers, Group, Group, Transactions, Transactions, ShareGroup],
+            WorldKind::LoadingCoordinator => {
+                &[Group, Group, Transactions, Transactions, ShareGroup]
+            }
+            _ => &[
+                Consumers,
+                Consumers,
+                Consumers,
+                Group,
+                Group,
+                Transactions,
+                Transactions,
+                ShareGroup,
+            ],
         };
         let workload = choices.pick("workload", workloads);
         let mut plan = Self::with_consumers(choices, workload);
@@ -132,7 +148,8 @@ impl Plan {
         plan.faults_for = match plan.choices.world() {
             // Long enough to tell a quick recovery from one that waits for the host to return.
             WorldKind::Failover => secs(22),
-            // Long enough for a group to form, to replace a member or a coordinator twice, and to work in between.
+            // Long enough for a group to form, to replace a member or a coordinator twice, and to
+            // work in between.
             WorldKind::ZombieMember
             | WorldKind::ZombieProducer
             | WorldKind::FormerLeader
@@ -152,21 +169,25 @@ impl Plan {
         }
         if matches!(workload, Consumers | Group) {
             let may_grow = plan.partitions_max > plan.partitions;
-            plan.consumers = ConsumersPlan::draw(&plan.choices, workload == Group, plan.has_faults, may_grow);
+            plan.consumers =
+                ConsumersPlan::draw(&plan.choices, workload == Group, plan.has_faults, may_grow);
         }
         plan
     }
 
     fn with_consumers(choices: SeedChoices, workload: Workload) -> Self {
         let is_large = choices.is_large_world();
-        let counts: &[i16] = if is_large { &[3, 3, 3, 3, 1, 2, 4, 4, 5, 5] } else { &[3, 3, 3, 3, 1, 2, 2] };
+        let counts: &[i16] =
+            if is_large { &[3, 3, 3, 3, 1, 2, 4, 4, 5, 5] } else { &[3, 3, 3, 3, 1, 2, 2] };
         let broker_count = choices.pick("brokers", counts);
         let brokers = i32::from(broker_count);
         let has_faults = choices.has("faults", 85);
-        let partitions = choices.pick("partitions", if is_large { &[1, 2, 3, 3] } else { &[1, 1, 2, 2, 3] });
-        let fsync = match choices
-            .pick("fsync", &["every-batch", "every-batch", "every-batch", "never", "never", "interval"])
-        {
+        let partitions =
+            choices.pick("partitions", if is_large { &[1, 2, 3, 3] } else { &[1, 1, 2, 2, 3] });
+        let fsync = match choices.pick(
+            "fsync",
+            &["every-batch", "every-batch", "every-batch", "never", "never", "interval"],
+        ) {
             "never" => FsyncPolicy::Os,
             "interval" => FsyncPolicy::Interval(ms(500)),
             _ => FsyncPolicy::EveryBatch,
@@ -186,7 +207,11 @@ impl Plan {
             fsync,
             session_timeout: ms(choices.pick("session-timeout", &[2_000, 3_000, 5_000])),
             lag_time_max: ms(choices.pick("lag-time", &[1_000, 2_000, 4_000, 30_000])),
-            latency: choices.rng("latency").pick(&[(ms(0), ms(1)), (ms(0), ms(4)), (ms(1), ms(30))]),
+            latency: choices.rng("latency").pick(&[
+                (ms(0), ms(1)),
+                (ms(0), ms(4)),
+                (ms(1), ms(30)),
+            ]),
             disk: ms(choices.pick("disk-delay", &[0, 0, 1, 10])),
             producers: ProducerPlan::draw_all(&choices, workload == Workload::Consumers),
             consumers: ConsumersPlan::default(),
@@ -202,7 +227,9 @@ impl Plan {
     pub(crate) fn size_limits(&self) -> impl Iterator<Item = usize> {
         let ClusterPlan { topic_settings, broker_settings, .. } = &self.cluster;
         let limits = [
-            topic_settings.number("max.message.bytes").or(broker_settings.number("message.max.bytes")),
+            topic_settings
+                .number("max.message.bytes")
+                .or(broker_settings.number("message.max.bytes")),
             broker_settings.number("socket.request.max.bytes"),
         ];
         limits.into_iter().flatten().filter_map(|limit| usize::try_from(limit).ok())
@@ -215,14 +242,24 @@ impl Plan {
         if let Some(coordinator) = self.consumers.coordinator.as_ref().or(of_transactions) {
             let is_set = |name| coordinator.settings.get(name).is_some();
             if is_set("group.max.size") || is_set("group.consumer.max.size") {
-                // The second error code is how the coordinator refuses the conversion of a group that is too large.
+                // The second error code is how the coordinator refuses the conversion of a group
+                // that is too large.
                 expected.extend([ErrorCode::GROUP_MAX_SIZE_REACHED, ErrorCode::GROUP_ID_NOT_FOUND]);
             }
-            if is_set("group.consumer.migration.policy") && coordinator.protocols == Protocols::Mixed {
-                expected.extend([ErrorCode::GROUP_ID_NOT_FOUND, ErrorCode::INCONSISTENT_GROUP_PROTOCOL]);
+            if is_set("group.consumer.migration.policy")
+                && coordinator.protocols == Protocols::Mixed
+            {
+                expected.extend([
+                    ErrorCode::GROUP_ID_NOT_FOUND,
+                    ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
+                ]);
             }
         }
-        if self.share.as_ref().is_some_and(|share| share.broker.get("group.share.max.size").is_some()) {
+        if self
+            .share
+            .as_ref()
+            .is_some_and(|share| share.broker.get("group.share.max.size").is_some())
+        {
             expected.push(ErrorCode::GROUP_MAX_SIZE_REACHED);
         }
         expected
@@ -237,7 +274,8 @@ impl Plan {
     /// The value of `bootstrap.servers`. If all brokers are replaced, it has one of the new ones.
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        let spare = self.brokers.first().filter(|_| self.spare_ids > 0).map(|id| id + self.spare_ids);
+        let spare =
+            self.brokers.first().filter(|_| self.spare_ids > 0).map(|id| id + self.spare_ids);
         self.brokers
             .iter()
             .copied()
@@ -255,7 +293,8 @@ impl Plan {
         first..first + count(self.consumers.machines.len())
     }
 
-    /// The ids of the machines with transactions, and of the share group. They follow the ids of the consumers.
+    /// The ids of the machines with transactions, and of the share group. They follow the ids of
+    /// the consumers.
     #[must_use]
     pub fn member_ids(&self) -> Range<u32> {
         let first = self.consumer_ids().end;
@@ -266,7 +305,8 @@ impl Plan {
 
     /// Makes room for the rebalances of a group.
     fn add_group(&mut self) {
-        let counts: &[i32] = match (self.choices.has_crowded_group(), self.choices.is_large_world()) {
+        let counts: &[i32] = match (self.choices.has_crowded_group(), self.choices.is_large_world())
+        {
             (true, _) => &[7],
             (false, true) => &[2, 3, 5, 5],
             (false, false) => &[2, 3],
@@ -295,10 +335,13 @@ impl Plan {
         self.transactions = Some(writers);
     }
 
-    /// Makes the run short, with quick failovers and little input. That fits more faults into the same CPU time.
+    /// Makes the run short, with quick failovers and little input. That fits more faults into the
+    /// same CPU time.
     fn shorten_times(&mut self) {
         self.producers.truncate(1);
-        self.producers.iter_mut().for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
+        self.producers
+            .iter_mut()
+            .for_each(|producer| (producer.burst, producer.pause) = (4, secs(1)));
         (self.session_timeout, self.lag_time_max) = (secs(1), secs(1));
         let longest = if self.choices.is_large_world() { 30 } else { 9 };
         self.faults_for = secs(self.choices.rng("faults-for").range(longest / 2, longest));

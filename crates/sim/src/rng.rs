@@ -5,7 +5,8 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 
-/// A random number generator. Each part of a run has its own one, so that changes in one part do not affect the others.
+/// A random number generator. Each part of a run has its own one, so that changes in one part do
+/// not affect the others.
 #[derive(Debug, Clone)]
 pub struct SimRng(SmallRng);
 

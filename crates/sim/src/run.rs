@@ -30,10 +30,12 @@ use crate::trace::{Trace, TraceMode};
 use crate::worlds::WorldKind;
 use crate::{checkers, consumers, note, schedule, share_worker, transactions};
 
-/// The maximum time until a healthy cluster has recovered completely, after the last record was sent.
+/// The maximum time until a healthy cluster has recovered completely, after the last record was
+/// sent.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// The budget of a run, in writes to the network. Unlike real time, it is the same on every machine.
+/// The budget of a run, in writes to the network. Unlike real time, it is the same on every
+/// machine.
 const STEPS_MAX: u64 = 150_000;
 /// A run that uses up its budget this long after the healing is not expensive, but stuck in a loop.
 const LOOP_AFTER: Duration = Duration::from_secs(120);
@@ -41,7 +43,8 @@ const LOOP_AFTER: Duration = Duration::from_secs(120);
 /// How often a run waits for a moment at which all programs and all replicas are done.
 const END_ATTEMPTS: usize = 5;
 
-/// The longest deadline of a call with the default settings, which is max.block.ms and default.api.timeout.ms, and some slack.
+/// The longest deadline of a call with the default settings, which is max.block.ms and
+/// default.api.timeout.ms, and some slack.
 const CALL_TIME_MAX: Duration = Duration::from_secs(61);
 
 /// How to run a seed.
@@ -82,7 +85,8 @@ thread_local! {
     static PANICS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Counts panics in tasks as errors. The runtime would ignore them. Call it once before the first run.
+/// Counts panics in tasks as errors. The runtime would ignore them. Call it once before the first
+/// run.
 pub fn count_panics() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -97,12 +101,15 @@ pub fn count_panics() {
 /// The system has not enough memory for a runtime.
 #[must_use]
 pub fn run(seed: u64, options: Options) -> Report {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let Ok(runtime) = runtime else { panic!("no runtime can be built") };
     PANICS.take();
     let mut report = runtime.block_on(play(seed, options));
     drop(runtime);
-    report.violations.extend(PANICS.take().into_iter().map(|panic| format!("a task panicked: {panic}")));
+    report
+        .violations
+        .extend(PANICS.take().into_iter().map(|panic| format!("a task panicked: {panic}")));
     report
 }
 
@@ -120,8 +127,12 @@ async fn play(seed: u64, options: Options) -> Report {
     let Ok(registry) = registry else { panic!("an empty disk in memory takes a file") };
     let sim = Sim::new(plan, trace, network, registry, hosts);
     let entered = enter(Rc::new(BrokerEnvironment(sim.clone())));
-    let mut run =
-        Run { sim: sim.clone(), producers: JoinSet::new(), programs: JoinSet::new(), others: JoinSet::new() };
+    let mut run = Run {
+        sim: sim.clone(),
+        producers: JoinSet::new(),
+        programs: JoinSet::new(),
+        others: JoinSet::new(),
+    };
     let check = tokio::select! {
         biased;
         check = run.play() => check,
@@ -218,8 +229,14 @@ impl Run {
     async fn play_workload(&mut self) {
         let sim = self.sim.clone();
         let created_by = Instant::now() + RECOVERY_TIMEOUT;
-        if !topics::create(&sim, TOPIC, sim.plan.partitions, &sim.plan.cluster.topic_settings, created_by)
-            .await
+        if !topics::create(
+            &sim,
+            TOPIC,
+            sim.plan.partitions,
+            &sim.plan.cluster.topic_settings,
+            created_by,
+        )
+        .await
             || !transactions::create_topics(&sim, created_by).await
         {
             sim.history().broken.push("no controller creates the topic".to_owned());
@@ -234,7 +251,8 @@ impl Run {
         schedule::inject(&sim, until).await;
         sim.history().healed_at = sim.now();
         sim.enter_phase(Phase::Healed);
-        // The clients work for a moment in a cluster that has recovered. Then each of them has to show that it has recovered too.
+        // The clients work for a moment in a cluster that has recovered. Then each of them has to
+        // show that it has recovered too.
         let recovered_by = Instant::now() + RECOVERY;
         while !has_leaders(&sim) && Instant::now() < recovered_by {
             sleep(Duration::from_millis(100)).await;
@@ -255,7 +273,8 @@ impl Run {
         for (id, plan) in (0..).zip(&self.sim.plan.producers) {
             self.producers.spawn(producer_machine::run(Arc::clone(&self.sim), id, plan.clone()));
         }
-        if self.sim.plan.workload == Workload::Consumers && self.sim.plan.choices.has("short-lived-topics", 2)
+        if self.sim.plan.workload == Workload::Consumers
+            && self.sim.plan.choices.has("short-lived-topics", 2)
         {
             self.producers.spawn(short_lived_topics::run(Arc::clone(&self.sim)));
         }
@@ -267,7 +286,8 @@ impl Run {
         let sim = &self.sim;
         let mut unrecovered = self.wait_for_recovery().await;
         transactions::pass_quiet_night(sim).await;
-        // The input is complete only now, and the last results need their replicas too. Meanwhile a program may begin a transaction.
+        // The input is complete only now, and the last results need their replicas too. Meanwhile a
+        // program may begin a transaction.
         for _ in (0..END_ATTEMPTS).filter(|_| sim.plan.transactions.is_some()) {
             let has_ended = transactions::wait_for_end(sim).await;
             share_worker::wait_for_end(sim).await;
@@ -280,24 +300,29 @@ impl Run {
         consumers::collect(sim);
     }
 
-    /// Waits until the topic has recovered and the consumers have read it. Returns what is wrong if that takes too long.
+    /// Waits until the topic has recovered and the consumers have read it. Returns what is wrong if
+    /// that takes too long.
     async fn wait_for_recovery(&self) -> Option<String> {
         let sim = &self.sim;
-        // A throttled consumer cannot even notice a dead connection, so its time to recover begins at the end of the throttle.
+        // A throttled consumer cannot even notice a dead connection, so its time to recover begins
+        // at the end of the throttle.
         let throttle = sim.history().fetch_throttled_until.saturating_sub(sim.now());
         let until = Instant::now() + throttle + RECOVERY_TIMEOUT + sim.plan.consumers.recovery_time;
         loop {
             let unrecovered = unrecovered_topic(sim, TOPIC).or_else(|| consumers::unsettled(sim));
-            if unrecovered.is_none() || (Instant::now() >= until && !consumers::is_catching_up(sim)) {
+            if unrecovered.is_none() || (Instant::now() >= until && !consumers::is_catching_up(sim))
+            {
                 return unrecovered;
             }
             sleep(Duration::from_millis(100)).await;
         }
     }
 
-    /// Ends a destructive world. The damage may have left its programs stuck for good, so new ones must show that the cluster works.
+    /// Ends a destructive world. The damage may have left its programs stuck for good, so new ones
+    /// must show that the cluster works.
     async fn replace_clients(&mut self) {
-        // Each program reports a call that misses its deadline, so give the calls that the faults have met the time to do that.
+        // Each program reports a call that misses its deadline, so give the calls that the faults
+        // have met the time to do that.
         sleep(CALL_TIME_MAX).await;
         self.programs.shutdown().await;
         scripts::run(&self.sim, new_clients::play(&self.sim)).await;
@@ -338,7 +363,8 @@ fn collect_logs(sim: &Sim) {
     for host in &sim.hosts {
         for view in host.replicas() {
             let bytes = host.with_broker(|broker| broker.batches(&view.topic, view.partition));
-            let batches = bytes.into_iter().flatten().flat_map(RecordBatches::new).flatten().collect();
+            let batches =
+                bytes.into_iter().flatten().flat_map(RecordBatches::new).flatten().collect();
             history.cluster.stored.push(StoredLog { broker: host.id, view, batches });
         }
     }

@@ -1,7 +1,8 @@
 //! Injects the faults of a run, and heals them.
 //!
-//! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same times, whichever other kinds are on.
-//! Only two kinds and the small worlds depend on what the clients and brokers do, because they wait for a [`Trigger`].
+//! Each [`FaultKind`] has its own task and its own random numbers. So its faults come at the same
+//! times, whichever other kinds are on. Only two kinds and the small worlds depend on what the
+//! clients and brokers do, because they wait for a [`Trigger`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,9 +47,11 @@ pub(crate) async fn inject(sim: &Arc<Sim>, until: Instant) {
     };
     let may_mislead = choices.contains_key("wire/swapped") || choices.contains_key("wire/moved");
     // After UNSUPPORTED_VERSION or a reset in the handshake, a broker looks too old for the check.
-    let looks_old = ["wire/any-errors", "wire/lost-responses", "fault/broken-connections", "fault/at-events"];
+    let looks_old =
+        ["wire/any-errors", "wire/lost-responses", "fault/broken-connections", "fault/at-events"];
     if may_mislead
-        && (choices.iter().any(is_unchecked) || looks_old.iter().any(|name| choices.contains_key(*name)))
+        && (choices.iter().any(is_unchecked)
+            || looks_old.iter().any(|name| choices.contains_key(*name)))
     {
         let sim = Arc::clone(sim);
         tokio::spawn(async move {
@@ -67,7 +70,9 @@ fn break_client_connections(sim: &Sim) {
 
 async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
     let (plan, until) = (&sim.plan, Instant::now() + OPERATOR_TIMEOUT);
-    if plan.faults.contains(&FaultKind::Quotas) || plan.faults.contains(&FaultKind::ConnectionLimits) {
+    if plan.faults.contains(&FaultKind::Quotas)
+        || plan.faults.contains(&FaultKind::ConnectionLimits)
+    {
         while !lift_limits(sim).await {
             if Instant::now() > until {
                 return Err("lift its limits");
@@ -87,7 +92,12 @@ async fn complete_operations(sim: &Arc<Sim>) -> Result<(), &'static str> {
 async fn lift_limits(sim: &Sim) -> bool {
     let none = DrawnSettings::default();
     let is_lifted = settings::set_quotas(sim, &none).await
-        && settings::set_on_brokers(sim, &[CONNECTION_LIMITS, REPLICATION_THROTTLES].concat(), &none).await;
+        && settings::set_on_brokers(
+            sim,
+            &[CONNECTION_LIMITS, REPLICATION_THROTTLES].concat(),
+            &none,
+        )
+        .await;
     // One large request can mute its connection for hours.
     break_client_connections(sim);
     is_lifted
@@ -117,11 +127,23 @@ impl Schedule {
             FaultKind::AtRequests if sim.plan.workload == Workload::Transactions => {
                 return broker_faults::inject(&sim, self.rng, until).await;
             }
-            FaultKind::AtRequests => return coordinator_faults::inject(&sim, self.rng, until).await,
+            FaultKind::AtRequests => {
+                return coordinator_faults::inject(&sim, self.rng, until).await;
+            }
             FaultKind::AtEvents => return self.follow_events().await,
-            FaultKind::Flapping | FaultKind::BrokenConnections => self.rng.pick(&[ms(500), secs(3), secs(3)]),
-            FaultKind::Outage | FaultKind::WipedCluster | FaultKind::AllReplaced => sim.plan.faults_for,
-            _ => self.rng.pick(&[secs(1), secs(3), secs(3), sim.plan.faults_for, sim.plan.faults_for]),
+            FaultKind::Flapping | FaultKind::BrokenConnections => {
+                self.rng.pick(&[ms(500), secs(3), secs(3)])
+            }
+            FaultKind::Outage | FaultKind::WipedCluster | FaultKind::AllReplaced => {
+                sim.plan.faults_for
+            }
+            _ => self.rng.pick(&[
+                secs(1),
+                secs(3),
+                secs(3),
+                sim.plan.faults_for,
+                sim.plan.faults_for,
+            ]),
         };
         let (are_concurrent, mut active_faults) = (self.rng.one_in(3), JoinSet::new());
         let mut next_at = Instant::now();
@@ -131,29 +153,38 @@ impl Schedule {
                 break;
             }
             sleep_until(next_at).await;
-            // Fork the generator. How many random numbers a round uses depends on the cluster's state, and that must not change the next
-            // round.
+            // Fork the generator. How many random numbers a round uses depends on the cluster's
+            // state, and that must not change the next round.
             let mut rng = self.rng.fork();
-            let lasts = self.duration(&mut rng).min(until.saturating_duration_since(Instant::now()));
+            let lasts =
+                self.duration(&mut rng).min(until.saturating_duration_since(Instant::now()));
             let broker = victim(&sim, &mut rng);
             match self.fault(broker, &mut rng) {
                 Some(fault) => drop(active_faults.spawn(fault.inject(Arc::clone(&sim), lasts))),
                 None => self.operate(round, broker, lasts, &mut rng).await,
             }
-            next_at = Instant::now().max(next_at + if are_concurrent { Duration::ZERO } else { lasts });
+            next_at =
+                Instant::now().max(next_at + if are_concurrent { Duration::ZERO } else { lasts });
         }
         while active_faults.join_next().await.is_some() {}
     }
 
-    /// Lets a broker fail right after an event, or only breaks its clients' connections, so that they miss its response.
+    /// Lets a broker fail right after an event, or only breaks its clients' connections, so that
+    /// they miss its response.
     async fn follow_events(mut self) {
         let (sim, until) = (Arc::clone(&self.sim), self.until);
         while Instant::now() < until {
-            let trigger =
-                self.rng.pick(&[Trigger::Append, Trigger::Commit, Trigger::Election, Trigger::Seek]);
-            let Ok((_, broker)) =
-                timeout_at(until.min(Instant::now() + secs(2)), sim.next_trigger(|next| next == trigger))
-                    .await
+            let trigger = self.rng.pick(&[
+                Trigger::Append,
+                Trigger::Commit,
+                Trigger::Election,
+                Trigger::Seek,
+            ]);
+            let Ok((_, broker)) = timeout_at(
+                until.min(Instant::now() + secs(2)),
+                sim.next_trigger(|next| next == trigger),
+            )
+            .await
             else {
                 continue;
             };
@@ -167,8 +198,11 @@ impl Schedule {
                     .into_iter()
                     .for_each(|client| sim.network.break_all(client, MachineId::Broker(broker)));
             } else {
-                let lasts = self.duration(&mut rng).min(until.saturating_duration_since(Instant::now()));
-                coordinator_faults::random_failure(broker, &mut rng).inject(Arc::clone(&sim), lasts).await;
+                let lasts =
+                    self.duration(&mut rng).min(until.saturating_duration_since(Instant::now()));
+                coordinator_faults::random_failure(broker, &mut rng)
+                    .inject(Arc::clone(&sim), lasts)
+                    .await;
             }
             // Without a pause, the fault can follow the election that this one has caused.
             let longest = rng.pick(&[ms(1), secs(2)]);
@@ -176,15 +210,19 @@ impl Schedule {
         }
     }
 
-    /// Lets one host die, and keeps it dead until the faults end. `checkers::failover` judges how soon the clients work again.
+    /// Lets one host die, and keeps it dead until the faults end. `checkers::failover` judges how
+    /// soon the clients work again.
     async fn unplug_one_host(mut self) {
         sleep(self.rng.time(secs(1), secs(3))).await;
         let broker = victim(&self.sim, &mut self.rng);
         self.sim.history().failed_over_at = Some(self.sim.now() + self.sim.plan.session_timeout);
-        Fault::Unplug { broker }.inject(self.sim, self.until.saturating_duration_since(Instant::now())).await;
+        Fault::Unplug { broker }
+            .inject(self.sim, self.until.saturating_duration_since(Instant::now()))
+            .await;
     }
 
-    /// Keeps one leader or coordinator after the other from noticing its successor, just after an append. Its clients still reach it.
+    /// Keeps one leader or coordinator after the other from noticing its successor, just after an
+    /// append. Its clients still reach it.
     async fn depose_leaders(mut self) {
         let (sim, until) = (Arc::clone(&self.sim), self.until);
         loop {
@@ -192,10 +230,19 @@ impl Schedule {
             let append = sim.next_trigger(|trigger| trigger == Trigger::Append);
             let Ok((_, broker)) = timeout_at(until, append).await else { return };
             let isolation = Fault::Isolate { broker };
-            let fault =
-                self.rng.pick(&[isolation, isolation, Fault::CutOff { broker }, Fault::Pause { broker }]);
+            let fault = self.rng.pick(&[
+                isolation,
+                isolation,
+                Fault::CutOff { broker },
+                Fault::Pause { broker },
+            ]);
             let lasts = sim.plan.session_timeout + self.rng.time(ms(500), secs(6));
-            fault.inject(Arc::clone(&sim), lasts.min(until.saturating_duration_since(Instant::now()))).await;
+            fault
+                .inject(
+                    Arc::clone(&sim),
+                    lasts.min(until.saturating_duration_since(Instant::now())),
+                )
+                .await;
         }
     }
 
@@ -203,7 +250,9 @@ impl Schedule {
         let longest = rng.pick(&[ms(200), secs(3), self.sim.plan.session_timeout * 4]);
         match self.kind {
             FaultKind::Flapping => rng.time(ms(10), ms(2_500)),
-            FaultKind::StaleMetadata | FaultKind::Quotas => rng.time(secs(1), self.sim.plan.faults_for * 2),
+            FaultKind::StaleMetadata | FaultKind::Quotas => {
+                rng.time(secs(1), self.sim.plan.faults_for * 2)
+            }
             FaultKind::BrokenConnections | FaultKind::TornWrite => Duration::ZERO,
             _ => rng.time(ms(1), longest),
         }
@@ -214,18 +263,27 @@ impl Schedule {
         let sim = &self.sim;
         let kill = Fault::Kill { broker, is_abrupt: rng.percent(50) };
         let may_cut_power = sim.plan.may_cut_power();
-        let how =
-            rng.pick(&[Stop::Clean, Stop::Kill, if may_cut_power { Stop::PowerCut } else { Stop::Kill }]);
+        let how = rng.pick(&[
+            Stop::Clean,
+            Stop::Kill,
+            if may_cut_power { Stop::PowerCut } else { Stop::Kill },
+        ]);
         Some(match self.kind {
             FaultKind::PowerCut if may_cut_power => Fault::PowerCut { broker },
-            FaultKind::TornWrite if may_cut_power => Fault::TornWrite { broker, operations: rng.below(40) },
+            FaultKind::TornWrite if may_cut_power => {
+                Fault::TornWrite { broker, operations: rng.below(40) }
+            }
             FaultKind::Kill | FaultKind::PowerCut | FaultKind::TornWrite => kill,
             FaultKind::Shutdown => Fault::Leave { broker },
             FaultKind::DeadHost | FaultKind::Flapping => Fault::Unplug { broker },
             FaultKind::Zombie => Fault::Pause { broker },
             FaultKind::Asymmetric => {
-                let others: Vec<_> =
-                    sim.hosts.iter().map(|host| host.machine()).chain(sim.client_machines()).collect();
+                let others: Vec<_> = sim
+                    .hosts
+                    .iter()
+                    .map(|host| host.machine())
+                    .chain(sim.client_machines())
+                    .collect();
                 let (own, other) = (MachineId::Broker(broker), rng.pick(&others));
                 let (from, to) = if rng.percent(50) { (own, other) } else { (other, own) };
                 Fault::OneWay { from, to }
@@ -241,8 +299,12 @@ impl Schedule {
             FaultKind::FailedFsync => Fault::FsyncFails { broker },
             FaultKind::FullDisk => Fault::DiskFull { broker },
             FaultKind::EmptyDisk => Fault::Damaged { broker, how, damage: Damage::Emptied },
-            FaultKind::DamagedDisk => Fault::Damaged { broker, how, damage: rng.pick(&Damage::PARTIAL) },
-            FaultKind::ClockSkew => Fault::Skew { broker, ms: rng.pick(&[-1, 1]) * spread(rng, 100, 60_000) },
+            FaultKind::DamagedDisk => {
+                Fault::Damaged { broker, how, damage: rng.pick(&Damage::PARTIAL) }
+            }
+            FaultKind::ClockSkew => {
+                Fault::Skew { broker, ms: rng.pick(&[-1, 1]) * spread(rng, 100, 60_000) }
+            }
             FaultKind::ClockJump => Fault::Skew { broker, ms: spread(rng, 60_000, MONTH_MS) },
             FaultKind::Outage => Fault::Outage { how, is_wiped: false },
             _ => return None,
@@ -254,12 +316,18 @@ impl Schedule {
         let (plan, choices) = (&sim.plan, &sim.plan.choices);
         match self.kind {
             FaultKind::StaleMetadata => {
-                let fault = Fault::Stale { broker, staleness: rng.pick(&[Staleness::Late, Staleness::Deaf]) };
+                let fault = Fault::Stale {
+                    broker,
+                    staleness: rng.pick(&[Staleness::Late, Staleness::Deaf]),
+                };
                 tokio::join!(biased; fault.inject(Arc::clone(sim), lasts), replicas::demote(sim, broker));
             }
             FaultKind::WipedCluster => {
-                Fault::Outage { how: Stop::Kill, is_wiped: true }.inject(Arc::clone(sim), lasts).await;
-                topics::create(sim, TOPIC, plan.partitions, &plan.cluster.topic_settings, until).await;
+                Fault::Outage { how: Stop::Kill, is_wiped: true }
+                    .inject(Arc::clone(sim), lasts)
+                    .await;
+                topics::create(sim, TOPIC, plan.partitions, &plan.cluster.topic_settings, until)
+                    .await;
             }
             FaultKind::Reassignment => replicas::shuffle(sim, rng).await,
             FaultKind::AllReplaced => drop(replicas::replace_all(sim, until).await),
@@ -267,7 +335,8 @@ impl Schedule {
             FaultKind::AddedPartitions => topics::add_partition(sim).await,
             FaultKind::DeleteRecords => topics::delete_records(sim, rng).await,
             FaultKind::ChangedSettings => {
-                settings::change_log_settings(sim, &format!("change-{}", round % 3), rng.one_in(3)).await;
+                settings::change_log_settings(sim, &format!("change-{}", round % 3), rng.one_in(3))
+                    .await;
             }
             FaultKind::Quotas | FaultKind::ConnectionLimits => {
                 if self.kind == FaultKind::ConnectionLimits {
@@ -277,7 +346,9 @@ impl Schedule {
                         &choices.settings("limit", CONNECTION_LIMITS),
                     )
                     .await;
-                } else if settings::set_quotas(sim, &choices.settings("quota", settings::QUOTAS)).await {
+                } else if settings::set_quotas(sim, &choices.settings("quota", settings::QUOTAS))
+                    .await
+                {
                     settings::set_on_brokers(
                         sim,
                         REPLICATION_THROTTLES,
@@ -297,9 +368,14 @@ impl Schedule {
 /// Selects a broker. Most faults hit a leader of the topic.
 fn victim(sim: &Sim, rng: &mut SimRng) -> i32 {
     let state = sim.registry.cluster_state();
-    let leaders =
-        state.topics.get(TOPIC).into_iter().flat_map(|topic| &topic.partitions).map(|one| one.leader);
+    let leaders = state
+        .topics
+        .get(TOPIC)
+        .into_iter()
+        .flat_map(|topic| &topic.partitions)
+        .map(|one| one.leader);
     let leaders: Vec<i32> = leaders.filter(|id| *id >= 0).collect();
-    let in_use: Vec<i32> = sim.hosts.iter().filter(|host| host.is_in_use()).map(|host| host.id).collect();
+    let in_use: Vec<i32> =
+        sim.hosts.iter().filter(|host| host.is_in_use()).map(|host| host.id).collect();
     if rng.percent(40) || leaders.is_empty() { rng.pick(&in_use) } else { rng.pick(&leaders) }
 }

@@ -1,4 +1,5 @@
-//! The program of a member of a share group. It accepts, releases, rejects, renews and detaches records.
+//! The program of a member of a share group. It accepts, releases, rejects, renews and detaches
+//! records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,11 +42,15 @@ struct Worker {
 }
 
 async fn work(program: Arc<Program>) -> Result<()> {
-    let mut queue = ShareConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
+    let mut queue =
+        ShareConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
     queue.subscribe([TOPIC, LEDGER])?;
     let is_implicit = program.plan.consumer.get("share.acknowledgement.mode") != Some("explicit");
-    let worker =
-        Arc::new(Worker { program: Arc::clone(&program), is_implicit, unconfirmed: Mutex::default() });
+    let worker = Arc::new(Worker {
+        program: Arc::clone(&program),
+        is_implicit,
+        unconfirmed: Mutex::default(),
+    });
     'polls: while !program.is_stopping() {
         let records = match program.poll(queue.poll()).await {
             None => Vec::new(),
@@ -61,7 +66,9 @@ async fn work(program: Arc<Program>) -> Result<()> {
         }
         for record in records {
             if program.does("handler-fails", 40) {
-                program.sim.visit("share group: a worker closed with records that it had not handled");
+                program
+                    .sim
+                    .visit("share group: a worker closed with records that it had not handled");
                 break 'polls;
             }
             worker.handle(record);
@@ -90,7 +97,8 @@ async fn work(program: Arc<Program>) -> Result<()> {
 impl Worker {
     fn handle(self: &Arc<Self>, record: ShareRecord) {
         let program = &self.program;
-        program.sim.history().share.records.entry(InputId::of(&record)).or_default().is_returned = true;
+        program.sim.history().share.records.entry(InputId::of(&record)).or_default().is_returned =
+            true;
         if program.does("renews", 8) {
             record.renew();
         } else if program.does("detaches", 6) {
@@ -113,8 +121,8 @@ impl Worker {
 
     fn acknowledge(&self, record: &ShareRecord, is_implicit: bool) {
         let (program, id) = (&self.program, InputId::of(record));
-        let is_released =
-            (id.offset == POISONED_OFFSET && program.has("poisoned-record")) || program.does("releases", 5);
+        let is_released = (id.offset == POISONED_OFFSET && program.has("poisoned-record"))
+            || program.does("releases", 5);
         let is_rejected = !is_released && program.does("rejects", 5);
         program.note(format_args!(
             "{}: delivery {} of {id:?} is released: {is_released}, rejected: {is_rejected}",
@@ -127,7 +135,8 @@ impl Worker {
             let mut history = program.sim.history();
             let machine = history.instances[program.instance].machine;
             let queued = history.share.records.entry(id).or_default();
-            if is_rejected { &mut queued.rejected_on } else { &mut queued.accepted_on }.insert(machine);
+            if is_rejected { &mut queued.rejected_on } else { &mut queued.accepted_on }
+                .insert(machine);
         }
         if is_rejected {
             record.reject();
@@ -141,7 +150,8 @@ impl Worker {
     async fn commit(&self, queue: &mut ShareConsumer) {
         let program = &self.program;
         self.unconfirmed.lock().iter_mut().for_each(|sent| sent.is_committing = true);
-        let limit = program.sim.plan.share.as_ref().map_or(ms(0), |share| share.commit_time(&program.plan));
+        let limit =
+            program.sim.plan.share.as_ref().map_or(ms(0), |share| share.commit_time(&program.plan));
         if let Some(results) = program.call("commit", limit, queue.commit_per_partition()).await {
             program.note(format_args!("has committed: {results:?}"));
             self.note_results(&results);
@@ -150,7 +160,8 @@ impl Worker {
 
     fn note_results(&self, results: &BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>>) {
         let sim = &self.program.sim;
-        // The failure of a detached record can come with a commit that began before its acknowledgement.
+        // The failure of a detached record can come with a commit that began before its
+        // acknowledgement.
         self.unconfirmed.lock().retain(|sent| {
             let failure = results.get(&sent.partition).and_then(|result| result.as_ref().err());
             if failure.is_some_and(|failure| {
@@ -192,7 +203,8 @@ pub(crate) async fn wait_for_end(sim: &Sim) {
     }
 }
 
-/// Stores the settings of the group before its first member starts, and creates its dead-letter queue.
+/// Stores the settings of the group before its first member starts, and creates its dead-letter
+/// queue.
 pub(crate) async fn configure_group(sim: &Arc<Sim>) {
     let Some(plan) = &sim.plan.share else { return };
     if plan.group.get("errors.deadletterqueue.topic.name").is_some() {
@@ -207,7 +219,9 @@ pub(crate) async fn configure_group(sim: &Arc<Sim>) {
 pub(crate) async fn alter_group(sim: &Arc<Sim>, group: &str, settings: DrawnSettings) {
     let group = ConfigAlteration::new(ConfigResource::Group(group.to_owned()));
     let group = settings.iter().fold(group, |group, (name, value)| group.set(name, value));
-    Process::start(sim, sim.plan.member_ids().start, apply_alteration(Arc::clone(sim), group)).ended().await;
+    Process::start(sim, sim.plan.member_ids().start, apply_alteration(Arc::clone(sim), group))
+        .ended()
+        .await;
 }
 
 async fn apply_alteration(sim: Arc<Sim>, group: ConfigAlteration) {

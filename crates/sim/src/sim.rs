@@ -9,7 +9,9 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_broker::simulation::{BoxFuture, ReplicaView, SimulatedBroker, SimulatedRegistry, Stream, World};
+use milena_broker::simulation::{
+    BoxFuture, ReplicaView, SimulatedBroker, SimulatedRegistry, Stream, World,
+};
 use milena_protocol::ApiKey;
 use milena_protocol::records::BatchHeader;
 use milena_storage::{LogConfig, LogReader};
@@ -46,10 +48,12 @@ pub enum Phase {
     Over,
 }
 
-/// An event that a fault can wait for. A random time would rarely hit the few milliseconds after it.
+/// An event that a fault can wait for. A random time would rarely hit the few milliseconds after
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trigger {
-    /// The client on this machine has sent this request. Fetch is not reported, and Produce only in a transaction.
+    /// The client on this machine has sent this request. Fetch is not reported, and Produce only in
+    /// a transaction.
     Request(u32, ApiKey),
     /// A leader has appended a batch.
     Append,
@@ -150,7 +154,8 @@ impl Sim {
         }
     }
 
-    /// Waits for a request with one of these APIs, from the machine `from` or from any. Returns it, and its broker.
+    /// Waits for a request with one of these APIs, from the machine `from` or from any. Returns it,
+    /// and its broker.
     pub async fn next_request(&self, from: Option<u32>, apis: &[ApiKey]) -> (Trigger, i32) {
         let is_wanted = |client, api| apis.contains(&api) && from.is_none_or(|from| from == client);
         self.next_trigger(
@@ -177,11 +182,14 @@ impl Sim {
         self.visits.lock().clone()
     }
 
-    /// The generator for one purpose on one machine. A draw for another purpose or machine does not shift its numbers.
+    /// The generator for one purpose on one machine. A draw for another purpose or machine does not
+    /// shift its numbers.
     pub fn rng(&self, purpose: &'static str, machine: i32) -> MappedMutexGuard<'_, SimRng> {
         let _uncharged = AccountGuard::to_nobody();
         let create = || self.plan.choices.rng(&format!("{purpose}@{machine}"));
-        MutexGuard::map(self.rngs.lock(), |rngs| rngs.entry((purpose, machine)).or_insert_with(create))
+        MutexGuard::map(self.rngs.lock(), |rngs| {
+            rngs.entry((purpose, machine)).or_insert_with(create)
+        })
     }
 
     /// The current phase.
@@ -224,8 +232,10 @@ impl Sim {
     }
 
     fn note_log_config(&self, topic: &str, history: &mut History) {
-        let (config, known) =
-            (self.log_config(topic), history.cluster.log_configs.entry(topic.to_owned()).or_default());
+        let (config, known) = (
+            self.log_config(topic),
+            history.cluster.log_configs.entry(topic.to_owned()).or_default(),
+        );
         if !known.contains(&config) && self.registry.cluster_state().topics.contains_key(topic) {
             known.push(config);
         }
@@ -258,12 +268,18 @@ impl DerefMut for HistoryGuard<'_> {
 pub struct BrokerEnvironment(pub Arc<Sim>);
 
 impl World for BrokerEnvironment {
-    fn connect(&self, from: i32, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+    fn connect(
+        &self,
+        from: i32,
+        host: &str,
+        port: u16,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
         let network = self.0.network.clone();
         let to = broker_named(host);
         Box::pin(async move {
             let to = to.ok_or(io::ErrorKind::NotFound)?;
-            let stream = network.connect(MachineId::Broker(from), MachineId::Broker(to), port).await?;
+            let stream =
+                network.connect(MachineId::Broker(from), MachineId::Broker(to), port).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
@@ -276,7 +292,11 @@ impl World for BrokerEnvironment {
 
     fn blocking_delay(&self, broker: i32) -> Duration {
         let slowest = self.0.host(broker).map_or(Duration::ZERO, |host| host.disk_delay());
-        if slowest.is_zero() { slowest } else { self.0.rng("disk", broker).time(Duration::ZERO, slowest) }
+        if slowest.is_zero() {
+            slowest
+        } else {
+            self.0.rng("disk", broker).time(Duration::ZERO, slowest)
+        }
     }
 
     fn random(&self, broker: i32) -> u64 {
@@ -285,21 +305,29 @@ impl World for BrokerEnvironment {
 
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader) {
         match self.0.host(broker) {
-            // The broker keeps running until the monitor notices the power cut, so hide everything that it does until then.
+            // The broker keeps running until the monitor notices the power cut, so hide everything
+            // that it does until then.
             Some(host) if host.disk.is_powered_off() => self.0.network.host_dies(host.machine()),
             _ => self.0.observer.lock().observe(&self.0, broker, replica, log),
         }
     }
 
-    fn observe_unknown_sequence(&self, replica: &ReplicaView, batch: &BatchHeader, knows_producer: bool) {
+    fn observe_unknown_sequence(
+        &self,
+        replica: &ReplicaView,
+        batch: &BatchHeader,
+        knows_producer: bool,
+    ) {
         observer::note_forgotten_producer(&self.0, replica, batch, knows_producer);
     }
 
     fn preempt(&self, broker: i32) {
-        let is_due =
-            self.0.plan.cluster.is_preempted && self.0.rng("preemption", broker).one_in(PREEMPTION_ODDS);
+        let is_due = self.0.plan.cluster.is_preempted
+            && self.0.rng("preemption", broker).one_in(PREEMPTION_ODDS);
         let host = self.0.host(broker).filter(|_| is_due);
-        if let Some(maintenance) = host.and_then(|host| host.with_broker(SimulatedBroker::maintenance)) {
+        if let Some(maintenance) =
+            host.and_then(|host| host.with_broker(SimulatedBroker::maintenance))
+        {
             maintenance.run();
         }
     }

@@ -1,7 +1,8 @@
 //! [`Statistics`]: how well the clients did over many seeds, and whether the features that Java's client lacks helped them.
 //!
-//! None of this fails a seed. Of any two policies, each does worse in some seeds, if only because the fault happens to hit a different
-//! request. So a comparison says something only if it counts the wins as well as the losses.
+//! None of this fails a seed. Of any two policies, each does worse in some seeds, if only because
+//! the fault happens to hit a different request. So a comparison says something only if it counts
+//! the wins as well as the losses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -9,7 +10,8 @@ use std::fmt;
 use crate::checkers::producers::places;
 use crate::history::{History, Outcome};
 
-/// What is measured in a run, and the difference below which two runs count as equal. Less is better.
+/// What is measured in a run, and the difference below which two runs count as equal. Less is
+/// better.
 const MEASURES: [(&str, u128); 4] = [
     ("failed records", 1),
     ("duplicates", 1),
@@ -18,7 +20,8 @@ const MEASURES: [(&str, u128); 4] = [
 ];
 
 fn measure(history: &History) -> [u128; MEASURES.len()] {
-    let failed = history.sent.values().filter(|sent| matches!(sent.outcome, Some((_, Outcome::Failed(_)))));
+    let failed =
+        history.sent.values().filter(|sent| matches!(sent.outcome, Some((_, Outcome::Failed(_)))));
     let (mut written, mut duplicates, mut delivery) = (BTreeSet::new(), 0, 0);
     for place in places(history) {
         if !written.insert(place.record) {
@@ -32,8 +35,11 @@ fn measure(history: &History) -> [u128; MEASURES.len()] {
     let (mut polled, mut reading) = (BTreeSet::new(), 0);
     for read in &history.read {
         if polled.insert((read.topic, read.partition, read.offset))
-            && let Some(at) =
-                history.committed_at(history.archive.topic_id(read.topic), read.partition, read.offset)
+            && let Some(at) = history.committed_at(
+                history.archive.topic_id(read.topic),
+                read.partition,
+                read.offset,
+            )
         {
             reading = read.at.saturating_sub(at).as_millis().max(reading);
         }
@@ -54,7 +60,8 @@ struct Row {
 }
 
 impl Statistics {
-    /// Adds a run. `plain` is the same seed without Milena's additional features, if that was run too.
+    /// Adds a run. `plain` is the same seed without Milena's additional features, if that was run
+    /// too.
     pub fn add(&mut self, seed: u64, history: &History, plain: Option<&History>) {
         let own = measure(history);
         let plain = plain.map_or(own, measure);
@@ -74,10 +81,17 @@ impl fmt::Display for Statistics {
             values.sort_unstable();
             let [median, high, highest] =
                 [50, 90, 100].map(|percent| values[(values.len() - 1) * percent / 100]);
-            write!(f, "{name} in a seed: median {median}, 90th percentile {high}, maximum {highest}")?;
+            write!(
+                f,
+                "{name} in a seed: median {median}, 90th percentile {high}, maximum {highest}"
+            )?;
             if wins.len() + losses.len() > 0 {
                 let (wins, examples) = (wins.len(), &losses[..losses.len().min(5)]);
-                write!(f, "; the inventions win {wins} and lose {}, such as {examples:?}", losses.len())?;
+                write!(
+                    f,
+                    "; the inventions win {wins} and lose {}, such as {examples:?}",
+                    losses.len()
+                )?;
             }
             writeln!(f)?;
         }

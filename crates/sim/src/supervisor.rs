@@ -1,4 +1,5 @@
-//! Runs the programs of transactions and share groups like a service manager, and lets them fail as real programs do.
+//! Runs the programs of transactions and share groups like a service manager, and lets them fail as
+//! real programs do.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ use crate::worlds::WorldKind;
 
 /// How much later than its deadline a call may end. Timers have a resolution of one millisecond.
 const DEADLINE_TOLERANCE: Duration = ms(20);
-/// After this many errors that name a drawn setting in a healed cluster, the operator corrects that setting.
+/// After this many errors that name a drawn setting in a healed cluster, the operator corrects that
+/// setting.
 const ERRORS_BEFORE_CORRECTION: u32 = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,16 +109,19 @@ impl Program {
 
     /// Returns the properties of one of its clients.
     pub(crate) fn properties(&self, drawn: &DrawnSettings) -> Vec<(&'static str, String)> {
-        let own = [("bootstrap.servers", self.sim.plan.bootstrap()), ("client.id", self.name.clone())];
+        let own =
+            [("bootstrap.servers", self.sim.plan.bootstrap()), ("client.id", self.name.clone())];
         drawn.iter().map(|(name, value)| (name, value.to_owned())).chain(own).collect()
     }
 
-    /// Whether the program misbehaves now in the way of this feature, as it does once in `odds` cases until all faults are healed.
+    /// Whether the program misbehaves now in the way of this feature, as it does once in `odds`
+    /// cases until all faults are healed.
     pub(crate) fn does(&self, feature: &str, odds: u64) -> bool {
         self.sim.phase() == Phase::Running && self.has(feature) && self.rng().one_in(odds)
     }
 
-    /// Like [`does`](Self::does), for misbehaviour that can make a call fail. It is then the cause of that error.
+    /// Like [`does`](Self::does), for misbehaviour that can make a call fail. It is then the cause
+    /// of that error.
     pub(crate) fn makes_mistake(&self, feature: &str, odds: u64) -> bool {
         let does = self.does(feature, odds);
         if does {
@@ -148,7 +153,8 @@ impl Program {
         sleep(pause).await;
     }
 
-    /// Takes the time of a handler. A stall can outlast a transaction, the poll interval and a lock.
+    /// Takes the time of a handler. A stall can outlast a transaction, the poll interval and a
+    /// lock.
     pub(crate) async fn work(&self) {
         self.pause(if self.makes_mistake("program-stalls", 20) { secs(9) } else { ms(30) }).await;
     }
@@ -159,7 +165,8 @@ impl Program {
         ms(spread(&mut self.rng(), 0, 5_000).unsigned_abs())
     }
 
-    /// Runs a call that must end within `limit`. Returns None if the program has dropped its future, after at least one poll.
+    /// Runs a call that must end within `limit`. Returns None if the program has dropped its
+    /// future, after at least one poll.
     pub(crate) async fn call<T>(
         &self,
         name: &str,
@@ -175,7 +182,12 @@ impl Program {
     }
 
     /// Runs a call that must end within `limit`, unless the process is frozen meanwhile.
-    pub(crate) async fn bounded<T>(&self, name: &str, limit: Duration, call: impl Future<Output = T>) -> T {
+    pub(crate) async fn bounded<T>(
+        &self,
+        name: &str,
+        limit: Duration,
+        call: impl Future<Output = T>,
+    ) -> T {
         let mut call = pin!(call);
         loop {
             let frozen_for = Process::current().frozen_for();
@@ -196,7 +208,11 @@ impl Program {
 
     /// Reports a violation that the program has seen itself.
     pub(crate) fn report(&self, violation: impl std::fmt::Display) {
-        self.sim.history().broken.push(format!("{violation} ({} at {:?})", self.name, self.sim.now()));
+        self.sim.history().broken.push(format!(
+            "{violation} ({} at {:?})",
+            self.name,
+            self.sim.now()
+        ));
     }
 
     /// Logs an error and pauses. Returns it if the program must end.
@@ -211,15 +227,19 @@ impl Program {
         Ok(())
     }
 
-    /// Adds an error to the history. The program stops if its errors keep naming one of its settings.
+    /// Adds an error to the history. The program stops if its errors keep naming one of its
+    /// settings.
     pub(crate) fn log(&self, error: &Error) {
         self.note(format_args!("error: {error}"));
         if error.kind() == ErrorKind::Fenced {
             self.sim.visit("transactions: a zombie was fenced");
         }
         let limits = self.plan.limits_in(&error.to_string());
-        let found =
-            ProgramError { at: self.sim.now(), error: error.clone(), names_own_limit: !limits.is_empty() };
+        let found = ProgramError {
+            at: self.sim.now(),
+            error: error.clone(),
+            names_own_limit: !limits.is_empty(),
+        };
         if self.sim.phase() > Phase::Running {
             let mut blamed = self.blamed.lock();
             blamed.extend(limits);
@@ -253,7 +273,8 @@ impl Drop for Running {
     }
 }
 
-/// Starts `main` again and again on a machine, until it has done its work. Its faults end at `until`.
+/// Starts `main` again and again on a machine, until it has done its work. Its faults end at
+/// `until`.
 pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
     sim: Arc<Sim>,
     machine: u32,
@@ -296,8 +317,14 @@ pub(crate) async fn supervise<F: Future<Output = Result<()>> + Send + 'static>(
     }
 }
 
-/// Applies faults to a process. Returns the one after which the next process starts, or None if the process has ended.
-async fn disturb(running: &Running, machine: u32, rng: &mut SimRng, until: Instant) -> Option<ProcessFault> {
+/// Applies faults to a process. Returns the one after which the next process starts, or None if the
+/// process has ended.
+async fn disturb(
+    running: &Running,
+    machine: u32,
+    rng: &mut SimRng,
+    until: Instant,
+) -> Option<ProcessFault> {
     let Running { program, process } = running;
     let sim = &program.sim;
     let is_on = |(name, _): &(&str, _)| sim.plan.has_faults && program.has(name);
@@ -310,8 +337,10 @@ async fn disturb(running: &Running, machine: u32, rng: &mut SimRng, until: Insta
             return None;
         }
         if aims_at_zombies {
-            // Strike in the middle of a transaction, so that the zombie sends its next request when it wakes up.
-            let apis: Vec<_> = TRANSACTION_REQUESTS.into_iter().filter(|_| rng.percent(60)).collect();
+            // Strike in the middle of a transaction, so that the zombie sends its next request when
+            // it wakes up.
+            let apis: Vec<_> =
+                TRANSACTION_REQUESTS.into_iter().filter(|_| rng.percent(60)).collect();
             let _any_moment =
                 timeout_at(until.min(at + secs(4)), sim.next_request(Some(machine), &apis)).await;
         }
@@ -330,10 +359,16 @@ async fn disturb(running: &Running, machine: u32, rng: &mut SimRng, until: Insta
             ProcessFault::CutOff => {
                 let own = MachineId::Client(machine);
                 let brokers = sim.plan.brokers.iter().copied().map(MachineId::Broker);
-                blocked(sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
-                    .await;
+                blocked(
+                    sim,
+                    brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(),
+                    lasts,
+                )
+                .await;
             }
-            ProcessFault::Crash | ProcessFault::Zombie | ProcessFault::SecondInstance => return Some(fault),
+            ProcessFault::Crash | ProcessFault::Zombie | ProcessFault::SecondInstance => {
+                return Some(fault);
+            }
         }
     }
     if program.plan.is_extreme() {

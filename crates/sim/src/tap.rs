@@ -4,13 +4,13 @@ use std::fmt::{Debug, Write};
 
 use bytes::Bytes;
 use milena_protocol::messages::{
-    AlterPartitionRequest, AlterPartitionResponse, FetchRequest, FetchResponse, LeaderAndIsrRequest,
-    ProduceRequest, ProduceResponse,
+    AlterPartitionRequest, AlterPartitionResponse, FetchRequest, FetchResponse,
+    LeaderAndIsrRequest, ProduceRequest, ProduceResponse,
 };
 use milena_protocol::records::BatchHeader;
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, Message, Request, RequestHead, decode_request_head, decode_response_header,
-    messages,
+    ApiKey, Decoder, ErrorCode, Message, Request, RequestHead, decode_request_head,
+    decode_response_header, messages,
 };
 
 /// A request that the trace describes in detail.
@@ -42,7 +42,8 @@ pub(crate) fn request(frame: &Bytes) -> Option<(Seen, String)> {
 
 type Describe = fn(&mut Decoder, i16) -> Option<String>;
 
-/// The requests and responses of groups, offsets and transactions are described with all their fields.
+/// The requests and responses of groups, offsets and transactions are described with all their
+/// fields.
 fn small_messages(api: ApiKey) -> Option<(Describe, Describe)> {
     fn whole<M: Message + Debug>(decoder: &mut Decoder, version: i16) -> Option<String> {
         Some(format!("{:?}", M::decode(decoder, version).ok()?))
@@ -79,13 +80,19 @@ fn small_messages(api: ApiKey) -> Option<(Describe, Describe)> {
 fn produce(request: &ProduceRequest) -> String {
     let mut summary = String::new();
     for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
-        let Some(header) = data.records.as_ref().and_then(|records| BatchHeader::parse(records).ok()) else {
+        let Some(header) =
+            data.records.as_ref().and_then(|records| BatchHeader::parse(records).ok())
+        else {
             continue;
         };
         let _infallible = write!(
             summary,
             " [{}: {} records, producer {} epoch {} sequence {}]",
-            data.index, header.record_count, header.producer_id, header.producer_epoch, header.base_sequence
+            data.index,
+            header.record_count,
+            header.producer_id,
+            header.producer_epoch,
+            header.base_sequence
         );
     }
     summary
@@ -118,12 +125,17 @@ fn alter_partition(request: &AlterPartitionRequest) -> String {
 }
 
 fn leader_and_isr(request: &LeaderAndIsrRequest) -> String {
-    let mut summary = format!(" of controller b{} epoch {}", request.controller_id, request.controller_epoch);
+    let mut summary =
+        format!(" of controller b{} epoch {}", request.controller_id, request.controller_epoch);
     for state in request.topic_states.iter().flat_map(|topic| &topic.partition_states) {
         let _infallible = write!(
             summary,
             " [{}: b{} leads in epoch {}, version {}, in sync {:?}]",
-            state.partition_index, state.leader, state.leader_epoch, state.partition_epoch, state.isr
+            state.partition_index,
+            state.leader,
+            state.leader_epoch,
+            state.partition_epoch,
+            state.isr
         );
     }
     summary
@@ -150,8 +162,10 @@ pub(crate) fn respond(seen: Seen, frame: &Bytes) -> Option<String> {
             for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
                 let (bytes, replica) =
                     (data.records.as_ref().map_or(0, Bytes::len), data.preferred_read_replica);
-                let more =
-                    format!(", {bytes} bytes, high watermark {}, read from {replica}", data.high_watermark);
+                let more = format!(
+                    ", {bytes} bytes, high watermark {}, read from {replica}",
+                    data.high_watermark
+                );
                 add(data.partition_index, data.error_code, more);
             }
         }

@@ -1,7 +1,8 @@
 //! [`WorldKind`]: the kinds of runs, and the share of the seeds that each one gets.
 //!
-//! Most seeds draw a random world, in which no fault destroys data. Kafka keeps its guarantees there, so all checks apply. But some
-//! situations hardly ever arise by chance, so a fixed share of the seeds goes to small worlds that aim at one of them each.
+//! Most seeds draw a random world, in which no fault destroys data. Kafka keeps its guarantees
+//! there, so all checks apply. But some situations hardly ever arise by chance, so a fixed share of
+//! the seeds goes to small worlds that aim at one of them each.
 
 use crate::rng::SimRng;
 
@@ -10,26 +11,31 @@ use crate::rng::SimRng;
 pub enum WorldKind {
     /// Any workload and settings, with any faults that keep the data.
     Random,
-    /// Like a random world, but faults also destroy data. No seed has such a world unless the caller asks for it.
+    /// Like a random world, but faults also destroy data. No seed has such a world unless the
+    /// caller asks for it.
     Destructive,
     /// One host dies. This is the only world in which a quick recovery is required.
     Failover,
     /// A member is frozen, stalled or cut off until its group has replaced it, and then wakes up.
     ZombieMember,
-    /// A transactional program freezes in the middle of a transaction, and wakes up when its successor or its group has gone on.
+    /// A transactional program freezes in the middle of a transaction, and wakes up when its
+    /// successor or its group has gone on.
     ZombieProducer,
-    /// EndTxn or its response is lost or late, so the producer does not know how its transaction has ended.
+    /// EndTxn or its response is lost or late, so the producer does not know how its transaction
+    /// has ended.
     LostEndTxn,
     /// A leader or a coordinator is replaced, does not notice it, and still answers its clients.
     FormerLeader,
     /// A coordinator fails, and its successor needs seconds to load its log.
     LoadingCoordinator,
-    /// The first requests of each process get the error codes that Kafka really sends for their API.
+    /// The first requests of each process get the error codes that Kafka really sends for their
+    /// API.
     FirstErrors,
-    /// A member joins a crowded group last, and connects two halves with different subscriptions. A sticky assignor must then move some
-    /// partitions more than once.
+    /// A member joins a crowded group last, and connects two halves with different subscriptions. A
+    /// sticky assignor must then move some partitions more than once.
     CrowdedGroup,
-    /// A processor with slow handlers gets bursts of records with only two keys, so records arrive while their key is in work.
+    /// A processor with slow handlers gets bursts of records with only two keys, so records arrive
+    /// while their key is in work.
     HotKeys,
     /// A script makes one unclean election lose records that a consumer has read.
     UncleanElection,
@@ -140,7 +146,11 @@ const SMALL_WORLDS: &[SmallWorld] = &[
             "wire/lost-responses",
             "wire/unknown-results",
         ],
-        drawn_prefixes: &[CLUSTER, TRANSACTIONS, &["wire/late-", "wire/lost-requests", "fault/at-requests"]],
+        drawn_prefixes: &[
+            CLUSTER,
+            TRANSACTIONS,
+            &["wire/late-", "wire/lost-requests", "fault/at-requests"],
+        ],
     },
     SmallWorld {
         kind: WorldKind::FormerLeader,
@@ -169,7 +179,12 @@ const SMALL_WORLDS: &[SmallWorld] = &[
     SmallWorld {
         kind: WorldKind::HotKeys,
         percent: 2,
-        fixed_choices: &["workload=group", "processor", "member-0-work-time=600", "producer-0/keys=2"],
+        fixed_choices: &[
+            "workload=group",
+            "processor",
+            "member-0-work-time=600",
+            "producer-0/keys=2",
+        ],
         drawn_prefixes: &[CLUSTER, GROUP],
     },
     SmallWorld {
@@ -186,7 +201,8 @@ const SMALL_WORLDS: &[SmallWorld] = &[
     },
 ];
 
-/// The ways to destroy data. The first choice of each does that, and only a destructive world draws it. The others make it take effect.
+/// The ways to destroy data. The first choice of each does that, and only a destructive world draws
+/// it. The others make it take effect.
 pub(crate) const DAMAGES: [&[&str]; 6] = [
     &["fault/topic-recreated"],
     &["fault/wiped-cluster"],
@@ -199,7 +215,9 @@ pub(crate) const DAMAGES: [&[&str]; 6] = [
 impl WorldKind {
     /// All kinds, with the random world first.
     pub fn all() -> impl Iterator<Item = Self> {
-        [Self::Random, Self::Destructive].into_iter().chain(SMALL_WORLDS.iter().map(|world| world.kind))
+        [Self::Random, Self::Destructive]
+            .into_iter()
+            .chain(SMALL_WORLDS.iter().map(|world| world.kind))
     }
 
     /// Draws a kind by the shares of the small worlds.

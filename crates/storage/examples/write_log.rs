@@ -1,5 +1,5 @@
-//! Writes log directories for Kafka's own tools: all codecs, transactions, several segments. One log is closed cleanly, the other one is
-//! not.
+//! Writes log directories for Kafka's own tools: all codecs, transactions, several segments. One
+//! log is closed cleanly, the other one is not.
 //!
 //! ```sh
 //! cargo run -p milena-storage --example write_log -- DIR
@@ -14,21 +14,37 @@ use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, Compression, EndTransactionMarker, Header, Seal};
 use milena_storage::checkpoint::MetaProperties;
 use milena_storage::fs::RealFileSystem;
-use milena_storage::{AppendOrigin, LogConfig, LogHandle, LogManager, LogManagerOptions, TopicPartition};
+use milena_storage::{
+    AppendOrigin, LogConfig, LogHandle, LogManager, LogManagerOptions, TopicPartition,
+};
 
-const CODECS: [Compression; 5] =
-    [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
+const CODECS: [Compression; 5] = [
+    Compression::None,
+    Compression::Gzip,
+    Compression::Snappy,
+    Compression::Lz4,
+    Compression::Zstd,
+];
 const BATCHES: i32 = 400;
 const RECORDS: i32 = 20;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let dir = PathBuf::from(std::env::args().nth(1).ok_or("usage: write_log DIR")?);
     let now_ms = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
-    let meta_properties =
-        MetaProperties { cluster_id: "example".to_owned(), node_id: 1, directory_id: Uuid([3; 16]) };
+    let meta_properties = MetaProperties {
+        cluster_id: "example".to_owned(),
+        node_id: 1,
+        directory_id: Uuid([3; 16]),
+    };
     let options = LogManagerOptions::new(meta_properties);
     let open = || {
-        LogManager::open(RealFileSystem::shared(), &dir, options.clone(), |_| LogConfig::default(), now_ms)
+        LogManager::open(
+            RealFileSystem::shared(),
+            &dir,
+            options.clone(),
+            |_| LogConfig::default(),
+            now_ms,
+        )
     };
     let manager = open()?;
     write(&*create(&manager, "codecs", now_ms)?, now_ms)?;
@@ -46,7 +62,12 @@ fn create(
 ) -> Result<std::sync::Arc<LogHandle>, Box<dyn Error>> {
     let mut config = LogConfig::default();
     config.segment_bytes = 100_000;
-    Ok(manager.get_or_create(&TopicPartition::new(topic, 0), Some(Uuid([5; 16])), config, now_ms)?)
+    Ok(manager.get_or_create(
+        &TopicPartition::new(topic, 0),
+        Some(Uuid([5; 16])),
+        config,
+        now_ms,
+    )?)
 }
 
 fn write(handle: &LogHandle, now_ms: i64) -> Result<(), Box<dyn Error>> {
@@ -81,10 +102,18 @@ fn build_batch(
     let mut builder = BatchBuilder::new(Vec::new());
     for n in 0..RECORDS {
         let key = format!("key-{n}");
-        let value =
-            format!("record {n} of batch {number}, {codec:?}, {}", "and some text ".repeat(n as usize % 9));
-        let headers = [Header { key: "batch", value: Some(b"yes") }, Header { key: "batch", value: None }];
-        builder.append(timestamp + i64::from(n), Some(key.as_bytes()), Some(value.as_bytes()), &headers);
+        let value = format!(
+            "record {n} of batch {number}, {codec:?}, {}",
+            "and some text ".repeat(n as usize % 9)
+        );
+        let headers =
+            [Header { key: "batch", value: Some(b"yes") }, Header { key: "batch", value: None }];
+        builder.append(
+            timestamp + i64::from(n),
+            Some(key.as_bytes()),
+            Some(value.as_bytes()),
+            &headers,
+        );
     }
     if codec == Compression::None {
         return Ok(builder.seal(seal));

@@ -1,4 +1,5 @@
-//! The checkpoint files of a log directory, in Kafka's formats. After a crash, a file has either its old or its new content.
+//! The checkpoint files of a log directory, in Kafka's formats. After a crash, a file has either
+//! its old or its new content.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -74,22 +75,26 @@ pub fn read_offsets(fs: &dyn FileSystem, path: &Path) -> Result<BTreeMap<TopicPa
     Ok(offsets)
 }
 
-/// Returns the entries of a checkpoint file: the lines after the version, which must be 0, and the entry count, which must match.
+/// Returns the entries of a checkpoint file: the lines after the version, which must be 0, and the
+/// entry count, which must match.
 pub(crate) fn read_checkpoint(fs: &dyn FileSystem, path: &Path) -> Result<Vec<String>> {
     let Some(text) = read_text(fs, path)? else { return Ok(Vec::new()) };
     let mut lines = text.lines();
     if lines.next().map(str::trim) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: the first line must be 0"));
     }
-    let expected: usize = lines
-        .next()
-        .and_then(|line| line.trim().parse().ok())
-        .ok_or_else(|| StorageError::corrupt(path, "the second line must be the number of entries"))?;
+    let expected: usize =
+        lines.next().and_then(|line| line.trim().parse().ok()).ok_or_else(|| {
+            StorageError::corrupt(path, "the second line must be the number of entries")
+        })?;
     let lines: Vec<_> = lines.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
     if lines.len() == expected {
         Ok(lines)
     } else {
-        Err(StorageError::corrupt(path, format!("expected {expected} entries, found {}", lines.len())))
+        Err(StorageError::corrupt(
+            path,
+            format!("expected {expected} entries, found {}", lines.len()),
+        ))
     }
 }
 
@@ -99,13 +104,14 @@ pub(crate) fn read_text(fs: &dyn FileSystem, path: &Path) -> Result<Option<Strin
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         other => other.at(path)?,
     };
-    let text =
-        String::from_utf8(bytes.to_vec()).map_err(|_| StorageError::corrupt(path, "not valid UTF-8"))?;
+    let text = String::from_utf8(bytes.to_vec())
+        .map_err(|_| StorageError::corrupt(path, "not valid UTF-8"))?;
     Ok(Some(text))
 }
 
-/// The content of the clean shutdown file: Kafka's line of JSON, then one line `topic partition size aborted_transactions` for each log.
-/// The line of a damaged log ends with `damaged`.
+/// The content of the clean shutdown file: Kafka's line of JSON, then one line
+/// `topic partition size aborted_transactions` for each log. The line of a damaged log ends with
+/// `damaged`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct CleanShutdown {
     pub(crate) broker_epoch: Option<i64>,
@@ -127,16 +133,20 @@ impl CleanShutdown {
     /// Ignores what is invalid: the logs then count as unverified.
     pub(crate) fn parse(text: &str) -> Self {
         let mut lines = text.lines();
-        let epoch = lines
-            .next()
-            .and_then(|line| line.strip_prefix(Self::BEFORE_EPOCH)?.strip_suffix('}')?.parse().ok());
+        let epoch = lines.next().and_then(|line| {
+            line.strip_prefix(Self::BEFORE_EPOCH)?.strip_suffix('}')?.parse().ok()
+        });
         let log = |line: &str| {
             let mut words = line.split(' ');
             let name = TopicPartition::new(words.next()?, words.next()?.parse().ok()?);
-            let (size, aborted_transactions) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            let (size, aborted_transactions) =
+                (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
             Some((name, ClosedLog { size, aborted_transactions }))
         };
-        Self { broker_epoch: epoch.filter(|epoch| *epoch >= 0), logs: lines.filter_map(log).collect() }
+        Self {
+            broker_epoch: epoch.filter(|epoch| *epoch >= 0),
+            logs: lines.filter_map(log).collect(),
+        }
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -148,7 +158,8 @@ impl CleanShutdown {
     }
 }
 
-/// `meta.properties`: the cluster and the node that a log directory belongs to (KIP-631; version 1).
+/// `meta.properties`: the cluster and the node that a log directory belongs to (KIP-631; version
+/// 1).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetaProperties {
     /// The cluster's id.
@@ -163,14 +174,17 @@ impl MetaProperties {
     /// Reads the file. `None` if it does not exist.
     ///
     /// # Errors
-    /// [`StorageError::CorruptFile`] with the name of the invalid property, [`StorageError::InvalidState`] for an unknown version, or an
-    /// error of the file system.
+    /// [`StorageError::CorruptFile`] with the name of the invalid property,
+    /// [`StorageError::InvalidState`] for an unknown version, or an error of the file system.
     pub fn read(fs: &dyn FileSystem, path: &Path) -> Result<Option<Self>> {
         let Some(text) = read_text(fs, path)? else { return Ok(None) };
-        let properties =
-            properties::parse(&text).map_err(|error| StorageError::corrupt(path, error.to_string()))?;
-        let get = |key: &str| properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.trim());
-        let corrupt = |key: &str| StorageError::corrupt(path, format!("{key} is missing or invalid"));
+        let properties = properties::parse(&text)
+            .map_err(|error| StorageError::corrupt(path, error.to_string()))?;
+        let get = |key: &str| {
+            properties.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.trim())
+        };
+        let corrupt =
+            |key: &str| StorageError::corrupt(path, format!("{key} is missing or invalid"));
         if let Some(version) = get("version").filter(|version| !["0", "1"].contains(version)) {
             let reason = format!("unsupported version {version}: use a newer version of Milena");
             return Err(StorageError::InvalidState(format!("{}: {reason}", path.display())));
@@ -202,13 +216,15 @@ impl MetaProperties {
     }
 }
 
-/// Reads the topic id of a log from `partition.metadata` (KIP-516). `None` if the file does not exist.
+/// Reads the topic id of a log from `partition.metadata` (KIP-516). `None` if the file does not
+/// exist.
 ///
 /// # Errors
 /// If the file is corrupt or the file system fails.
 pub fn read_partition_metadata(fs: &dyn FileSystem, path: &Path) -> Result<Option<Uuid>> {
     let Some(text) = read_text(fs, path)? else { return Ok(None) };
-    let properties: BTreeMap<_, _> = text.lines().filter_map(|line| line.split_once(": ")).collect();
+    let properties: BTreeMap<_, _> =
+        text.lines().filter_map(|line| line.split_once(": ")).collect();
     if properties.get("version").map(|version| version.trim()) != Some("0") {
         return Err(StorageError::corrupt(path, "unsupported version: expected 0"));
     }

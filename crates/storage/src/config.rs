@@ -22,15 +22,16 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// | `Interval` | no loss | records since the last sync may be lost: at most the interval, plus the delay of the caller's [`flush_due`](crate::Log::flush_due) |
 /// | `Os` | no loss | records that the operating system had not written yet may be lost (Linux: about 30 s) |
 ///
-/// Recovery always keeps a prefix of the log: complete batches without gaps. Kafka's default is `Os`, because it relies on replicas.
+/// Recovery always keeps a prefix of the log: complete batches without gaps. Kafka's default is
+/// `Os`, because it relies on replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum FsyncPolicy {
     /// `append` returns after the batch is synced.
     EveryBatch,
     /// The caller syncs with [`flush_due`](crate::Log::flush_due), at least once per interval.
     Interval(Duration),
-    /// The operating system decides. Full segments are still synced with each [`checkpoint`](crate::LogManager::checkpoint), and the whole
-    /// log when it is closed.
+    /// The operating system decides. Full segments are still synced with each
+    /// [`checkpoint`](crate::LogManager::checkpoint), and the whole log when it is closed.
     #[default]
     Os,
 }
@@ -40,7 +41,8 @@ pub enum FsyncPolicy {
 pub struct CleanupPolicy {
     /// Delete old segments by time and size.
     pub delete: bool,
-    /// Keep only the last record of each key ([`LogManager::clean_logs`](crate::LogManager::clean_logs)). All records must have keys.
+    /// Keep only the last record of each key
+    /// ([`LogManager::clean_logs`](crate::LogManager::clean_logs)). All records must have keys.
     pub compact: bool,
 }
 
@@ -69,7 +71,8 @@ settings! {
     "flush.ms" flush_ms: i64 = i64::MAX, long(0..), broker("log.flush.interval.ms");
     /// Minimum distance in bytes between two entries of the offset index.
     "index.interval.bytes" index_interval_bytes: i32 = 4096, int(0..), broker("log.index.interval.bytes");
-    /// Milliseconds after which a record is compacted, even if the log is less dirty than min.cleanable.dirty.ratio.
+    /// Milliseconds after which a record is compacted, even if the log is less dirty than
+    /// min.cleanable.dirty.ratio.
     "max.compaction.lag.ms" max_compaction_lag_ms: i64 = i64::MAX, long(1..), broker("log.cleaner.max.compaction.lag.ms"), remembered;
     /// The largest accepted batch in bytes, after compression.
     "max.message.bytes" max_message_bytes: i32 = MIB + 12, int(0..), broker("message.max.bytes");
@@ -79,7 +82,8 @@ settings! {
     /// Milliseconds that a record's timestamp may be behind the broker's clock.
     "message.timestamp.before.max.ms" message_timestamp_before_max_ms: i64 = i64::MAX,
         long(0..), broker("log.message.timestamp.before.max.ms");
-    /// Whether records keep the producer's timestamp (CreateTime) or get the time of the append (LogAppendTime).
+    /// Whether records keep the producer's timestamp (CreateTime) or get the time of the append
+    /// (LogAppendTime).
     "message.timestamp.type" message_timestamp_type: TimestampType = TimestampType::CreateTime,
         TIMESTAMP_TYPE, broker("log.message.timestamp.type"), remembered;
     /// The share of the log that must be dirty before it is compacted.
@@ -100,7 +104,8 @@ settings! {
     "segment.bytes" segment_bytes: i32 = 1024 * MIB, int(1_048_576..), broker("log.segment.bytes"), remembered;
     /// The size in bytes of an index file at which a segment is rolled.
     "segment.index.bytes" segment_index_bytes: i32 = 10 * MIB, int(4..), broker("log.index.size.max.bytes"), remembered;
-    /// Upper limit of a random time by which segment.ms is reduced, so that segments do not all roll at once.
+    /// Upper limit of a random time by which segment.ms is reduced, so that segments do not all
+    /// roll at once.
     ///
     /// Ignored.
     "segment.jitter.ms" segment_jitter_ms: i64 = 0, long(0..), broker("log.roll.jitter.ms"), remembered;
@@ -124,8 +129,10 @@ const COMPRESSION_TYPE: Choice<Option<Compression>> = one_of(&[
     ("lz4", Some(Compression::Lz4)),
     ("zstd", Some(Compression::Zstd)),
 ]);
-const TIMESTAMP_TYPE: Choice<TimestampType> =
-    one_of(&[("CreateTime", TimestampType::CreateTime), ("LogAppendTime", TimestampType::LogAppendTime)]);
+const TIMESTAMP_TYPE: Choice<TimestampType> = one_of(&[
+    ("CreateTime", TimestampType::CreateTime),
+    ("LogAppendTime", TimestampType::LogAppendTime),
+]);
 const RATIO: Custom<f64> = Custom {
     config_type: ConfigType::Double,
     parse: |text| text.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio)),
@@ -231,7 +238,8 @@ mod tests {
         );
         assert_eq!(
             error("retention.ms", "week"),
-            "invalid value retention.ms=[hidden]: expected a whole number, 0 or more, or -1 for no limit"
+            "invalid value retention.ms=[hidden]: expected a whole number, 0 or more, or -1 for \
+             no limit"
         );
         assert_eq!(
             error("cleanup.policy", "delete,shred"),
@@ -242,7 +250,8 @@ mod tests {
 
     #[test]
     fn later_pairs_win() {
-        let pairs = [("retention.ms", "1"), ("retention.ms", "-1"), ("cleanup.policy", "compact, delete")];
+        let pairs =
+            [("retention.ms", "1"), ("retention.ms", "-1"), ("cleanup.policy", "compact, delete")];
         let config = LogConfig::from_pairs(pairs).unwrap();
         assert_eq!(config.retention_ms, -1);
         assert_eq!(config.cleanup_policy, CleanupPolicy { delete: true, compact: true });

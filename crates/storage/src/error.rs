@@ -28,7 +28,8 @@ pub enum ErrorKind {
     OutOfOrderSequence,
     /// Bad request: the producer epoch is older than the latest one. INVALID_PRODUCER_EPOCH.
     InvalidProducerEpoch,
-    /// Bad request: a batch does not fit the state of its producer's transaction. INVALID_TXN_STATE.
+    /// Bad request: a batch does not fit the state of its producer's transaction.
+    /// INVALID_TXN_STATE.
     InvalidTxnState,
     /// Bad request: a marker of a former transaction coordinator. TRANSACTION_COORDINATOR_FENCED.
     CoordinatorFenced,
@@ -40,7 +41,8 @@ pub enum ErrorKind {
     InvalidConfig,
     /// A log that already exists, or does not exist. No specific error code.
     InvalidState,
-    /// The disk failed or is full, a file is corrupt, or an earlier failure stopped the log. KAFKA_STORAGE_ERROR.
+    /// The disk failed or is full, a file is corrupt, or an earlier failure stopped the log.
+    /// KAFKA_STORAGE_ERROR.
     Storage,
 }
 
@@ -72,7 +74,8 @@ pub enum StorageError {
     InvalidRecord(String),
     /// A timestamp is too far from the broker's clock.
     #[error(
-        "timestamp {timestamp} is out of range: the broker's clock is at {now_ms}, and the topic has {allowed}"
+        "timestamp {timestamp} is out of range: the broker's clock is at {now_ms}, and the topic \
+         has {allowed}"
     )]
     InvalidTimestamp {
         /// The invalid timestamp in milliseconds.
@@ -84,7 +87,8 @@ pub enum StorageError {
     },
     /// A gap in a producer's sequence numbers.
     #[error(
-        "producer {producer_id} epoch {producer_epoch}: sequence number {sequence} does not follow the last one, {last_sequence}"
+        "producer {producer_id} epoch {producer_epoch}: sequence number {sequence} does not \
+         follow the last one, {last_sequence}"
     )]
     OutOfOrderSequence {
         /// The producer id.
@@ -97,7 +101,10 @@ pub enum StorageError {
         last_sequence: i32,
     },
     /// The producer epoch is older than the latest one.
-    #[error("producer {producer_id}: epoch {producer_epoch} is older than the current epoch {current_epoch}")]
+    #[error(
+        "producer {producer_id}: epoch {producer_epoch} is older than the current epoch \
+         {current_epoch}"
+    )]
     InvalidProducerEpoch {
         /// The producer id.
         producer_id: i64,
@@ -114,14 +121,17 @@ pub enum StorageError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The log no longer remembers a transaction marker that was written while a batch was being verified.
+    /// The log no longer remembers a transaction marker that was written while a batch was being
+    /// verified.
     #[error("producer {producer_id}: its transaction may have ended while the batch was verified")]
     StaleVerification {
         /// The producer id.
         producer_id: i64,
     },
     /// A marker of a former transaction coordinator.
-    #[error("coordinator epoch {coordinator_epoch} is older than the current epoch {current_epoch}")]
+    #[error(
+        "coordinator epoch {coordinator_epoch} is older than the current epoch {current_epoch}"
+    )]
     CoordinatorFenced {
         /// The coordinator epoch of the marker.
         coordinator_epoch: i32,
@@ -175,7 +185,8 @@ pub enum StorageError {
         /// The error of the operating system.
         source: Arc<io::Error>,
     },
-    /// An earlier failure left the log in an unknown state. It accepts no appends until it is recovered.
+    /// An earlier failure left the log in an unknown state. It accepts no appends until it is
+    /// recovered.
     #[error("{}: the log accepts no appends until it is recovered, after this error: {reason}", path.display())]
     Poisoned {
         /// The log's directory.
@@ -190,7 +201,9 @@ impl StorageError {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Records(RecordsError::UnsupportedMagic(_)) => ErrorKind::UnsupportedForMessageFormat,
+            Self::Records(RecordsError::UnsupportedMagic(_)) => {
+                ErrorKind::UnsupportedForMessageFormat
+            }
             Self::Records(_) => ErrorKind::CorruptMessage,
             Self::MessageTooLarge { .. } => ErrorKind::MessageTooLarge,
             Self::RecordListTooLarge { .. } => ErrorKind::RecordListTooLarge,
@@ -204,7 +217,9 @@ impl StorageError {
             Self::OffsetOutOfRange { .. } => ErrorKind::OffsetOutOfRange,
             Self::InvalidConfig { .. } => ErrorKind::InvalidConfig,
             Self::InvalidState(_) | Self::UnexpectedAppendOffset { .. } => ErrorKind::InvalidState,
-            Self::CorruptFile { .. } | Self::Io { .. } | Self::Poisoned { .. } => ErrorKind::Storage,
+            Self::CorruptFile { .. } | Self::Io { .. } | Self::Poisoned { .. } => {
+                ErrorKind::Storage
+            }
         }
     }
 

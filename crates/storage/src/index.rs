@@ -1,8 +1,9 @@
 //! The two sparse indexes of a segment: from offset to file position, and from timestamp to offset.
 //!
-//! Their files have fixed-size big-endian entries relative to the segment's base offset, like Kafka's `OffsetIndex` and `TimeIndex`. Kafka
-//! preallocates and maps the files; here they grow with each write, and Kafka's tools can read them. The entries of the active segment are
-//! also in memory. For other segments, lookups read the file.
+//! Their files have fixed-size big-endian entries relative to the segment's base offset, like
+//! Kafka's `OffsetIndex` and `TimeIndex`. Kafka preallocates and maps the files; here they grow
+//! with each write, and Kafka's tools can read them. The entries of the active segment are also in
+//! memory. For other segments, lookups read the file.
 
 use std::io::{self, IoSlice};
 use std::marker::PhantomData;
@@ -157,14 +158,16 @@ impl<E: IndexEntry> Index<E> {
         })
     }
 
-    /// Checks that the index is valid for a segment with `end_relative_offset`. Checks only the last entry, like Kafka's
-    /// `AbstractIndex.sanityCheck`, or `all` entries, because a power cut may leave gaps.
+    /// Checks that the index is valid for a segment with `end_relative_offset`. Checks only the
+    /// last entry, like Kafka's `AbstractIndex.sanityCheck`, or `all` entries, because a power cut
+    /// may leave gaps.
     pub(crate) fn sanity_check(&self, end_relative_offset: i64, all: bool) -> Result<()> {
         let size = self.size.load(Ordering::Acquire);
         if !size.is_multiple_of(E::SIZE as u64) {
-            return Err(
-                self.corrupt(format!("invalid size of {size} bytes: expected a multiple of {}", E::SIZE))
-            );
+            return Err(self.corrupt(format!(
+                "invalid size of {size} bytes: expected a multiple of {}",
+                E::SIZE
+            )));
         }
         if !all {
             let last = self.last()?.map_or(0, |last| i64::from(last.relative_offset()));
@@ -175,14 +178,16 @@ impl<E: IndexEntry> Index<E> {
                 Err(self.corrupt("the last entry is outside the segment"))
             };
         }
-        let content =
-            read_up_to(&*self.file, 0, usize::try_from(size).unwrap_or(usize::MAX)).at(&self.path)?;
+        let content = read_up_to(&*self.file, 0, usize::try_from(size).unwrap_or(usize::MAX))
+            .at(&self.path)?;
         let mut previous: Option<E> = None;
         for (number, bytes) in content.chunks_exact(E::SIZE).enumerate() {
             let entry = E::read(bytes).ok_or_else(|| self.corrupt("an entry is truncated"))?;
             let in_range = (0..end_relative_offset).contains(&i64::from(entry.relative_offset()));
             if !in_range || previous.is_some_and(|previous| !entry.follows(&previous)) {
-                return Err(self.corrupt(format!("entry {number} is out of order or outside the segment")));
+                return Err(
+                    self.corrupt(format!("entry {number} is out of order or outside the segment"))
+                );
             }
             previous = Some(entry);
         }
@@ -244,14 +249,16 @@ impl<E: IndexEntry> Index<E> {
         self.cut(len * E::SIZE)
     }
 
-    /// Removes all entries, so that the caller can append them again. The file changes only with [`write_rebuilt`](Self::write_rebuilt).
+    /// Removes all entries, so that the caller can append them again. The file changes only with
+    /// [`write_rebuilt`](Self::write_rebuilt).
     pub(crate) fn rebuild(&self) {
         *self.cache.write() = IndexCache::Unwritten(Vec::new());
         self.size.store(0, Ordering::Release);
     }
 
-    /// Writes the rebuilt entries to the file, if it differs. Most files are correct already: a crash makes the broker rebuild an index of
-    /// every log, and writing all of them would take long.
+    /// Writes the rebuilt entries to the file, if it differs. Most files are correct already: a
+    /// crash makes the broker rebuild an index of every log, and writing all of them would take
+    /// long.
     pub(crate) fn write_rebuilt(&self) -> Result<()> {
         let mut cache = self.cache.write();
         if let IndexCache::Unwritten(entries) = &mut *cache {
@@ -288,7 +295,11 @@ impl<E: IndexEntry> Index<E> {
     pub(crate) fn seal(&self) -> Result<()> {
         *self.cache.write() = IndexCache::Empty;
         let size = self.size.load(Ordering::Acquire);
-        if self.file.len().at(&self.path)? == size { Ok(()) } else { self.file.truncate(size).at(&self.path) }
+        if self.file.len().at(&self.path)? == size {
+            Ok(())
+        } else {
+            self.file.truncate(size).at(&self.path)
+        }
     }
 
     pub(crate) fn sync(&self) -> Result<()> {
@@ -311,7 +322,12 @@ impl<E: IndexEntry> Index<E> {
     }
 }
 
-fn read_entry(file: &SharedFile, buf: &mut [u8; 12], offset: u64, size: usize) -> io::Result<usize> {
+fn read_entry(
+    file: &SharedFile,
+    buf: &mut [u8; 12],
+    offset: u64,
+    size: usize,
+) -> io::Result<usize> {
     match buf.get_mut(..size) {
         Some(buf) => read_full_at(&**file, buf, offset),
         None => Ok(0),

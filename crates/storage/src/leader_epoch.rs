@@ -23,7 +23,8 @@ pub struct EpochEntry {
 
 /// The leader epochs of one log, in memory (Kafka: `LeaderEpochFileCache`).
 ///
-/// Appends do not write the file. A flush writes it before it moves the recovery point, and recovery finds later epochs in the batches.
+/// Appends do not write the file. A flush writes it before it moves the recovery point, and
+/// recovery finds later epochs in the batches.
 ///
 /// Invariant: both epochs and start offsets increase from entry to entry.
 #[derive(Debug, Clone, Default)]
@@ -47,11 +48,15 @@ impl LeaderEpochFileCache {
     /// The epoch of the record at `offset`.
     #[must_use]
     pub fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
-        self.entries.iter().rev().find(|entry| entry.start_offset <= offset).map(|entry| entry.epoch)
+        self.entries
+            .iter()
+            .rev()
+            .find(|entry| entry.start_offset <= offset)
+            .map(|entry| entry.epoch)
     }
 
-    /// The largest known epoch at or below `epoch`, with the offset after its last record (as in OffsetForLeaderEpoch). `None` if `epoch`
-    /// is unknown.
+    /// The largest known epoch at or below `epoch`, with the offset after its last record (as in
+    /// OffsetForLeaderEpoch). `None` if `epoch` is unknown.
     #[must_use]
     pub fn end_offset_for(&self, epoch: i32, log_end_offset: i64) -> Option<(i32, i64)> {
         let latest = self.latest_epoch()?;
@@ -78,13 +83,15 @@ impl LeaderEpochFileCache {
         self.entries.push(EpochEntry { epoch, start_offset });
     }
 
-    /// Adds the epoch of a batch that recovery has read. It replaces entries with a newer epoch for the same offsets: after a crash, the
-    /// file may have entries of truncated records, or of a truncation that was lost.
+    /// Adds the epoch of a batch that recovery has read. It replaces entries with a newer epoch for
+    /// the same offsets: after a crash, the file may have entries of truncated records, or of a
+    /// truncation that was lost.
     pub(crate) fn assign_recovered(&mut self, epoch: i32, base_offset: i64, last_offset: i64) {
         if epoch >= 0 {
             self.entries.retain(|entry| entry.epoch <= epoch || entry.start_offset > last_offset);
             // Recovery may not read the later segments, so their epochs must stay.
-            let later = self.entries.split_off(self.entries.partition_point(|entry| entry.epoch <= epoch));
+            let later =
+                self.entries.split_off(self.entries.partition_point(|entry| entry.epoch <= epoch));
             self.assign(epoch, base_offset);
             self.entries.extend(later);
         }
@@ -97,8 +104,9 @@ impl LeaderEpochFileCache {
 
     /// The entries that outlive a restart of a log with these offsets: those that have records.
     ///
-    /// A log that retention has emptied also keeps its first entry. Nothing else says which history its deleted records belonged to, and
-    /// the controller needs that to tell a replica that continues this history from one with records that were never committed.
+    /// A log that retention has emptied also keeps its first entry. Nothing else says which history
+    /// its deleted records belonged to, and the controller needs that to tell a replica that
+    /// continues this history from one with records that were never committed.
     pub(crate) fn durable_entries(&self, log: Range<i64>) -> &[EpochEntry] {
         let with_records = self.entries.partition_point(|entry| entry.start_offset < log.end);
         match self.entries.first() {
@@ -120,9 +128,11 @@ impl LeaderEpochFileCache {
         self.entries.retain(|entry| entry.start_offset < end_offset);
     }
 
-    /// Removes the epochs that end at or before `start_offset`. The epoch of `start_offset` starts there from now on.
+    /// Removes the epochs that end at or before `start_offset`. The epoch of `start_offset` starts
+    /// there from now on.
     pub(crate) fn truncate_from_start(&mut self, start_offset: i64) {
-        let Some(keep) = self.entries.iter().rposition(|entry| entry.start_offset <= start_offset) else {
+        let Some(keep) = self.entries.iter().rposition(|entry| entry.start_offset <= start_offset)
+        else {
             return;
         };
         self.entries.drain(..keep);
@@ -154,7 +164,8 @@ struct FileContent {
 }
 
 impl LeaderEpochCheckpointFile {
-    /// Reads the file in `dir`. A corrupt file counts as empty, because recovery finds the epochs in the batches.
+    /// Reads the file in `dir`. A corrupt file counts as empty, because recovery finds the epochs
+    /// in the batches.
     pub(crate) fn open(fs: SharedFileSystem, dir: &Path) -> (Self, LeaderEpochFileCache) {
         let path = dir.join(LEADER_EPOCH_FILE);
         let entries = read_entries(&fs, &path).unwrap_or_else(|error| {
@@ -165,8 +176,9 @@ impl LeaderEpochCheckpointFile {
         (Self { fs, path, written }, LeaderEpochFileCache { entries })
     }
 
-    /// Replaces the file durably, if `entries` have changed. `flush` is the number of the flush that they belong to. The entries of an
-    /// older flush are ignored, because the file has newer ones.
+    /// Replaces the file durably, if `entries` have changed. `flush` is the number of the flush
+    /// that they belong to. The entries of an older flush are ignored, because the file has newer
+    /// ones.
     pub(crate) fn write(&self, entries: &[EpochEntry], flush: u64) -> Result<()> {
         let mut written = self.written.lock();
         if flush < written.flush {
@@ -181,18 +193,26 @@ impl LeaderEpochCheckpointFile {
         Ok(())
     }
 
-    /// The first half of a [`write`](Self::write) without syncs. Returns `None` if the file has these entries.
+    /// The first half of a [`write`](Self::write) without syncs. Returns `None` if the file has
+    /// these entries.
     pub(crate) fn stage(&self, entries: &[EpochEntry], flush: u64) -> Result<Option<StagedFile>> {
         let mut written = self.written.lock();
         if *entries == written.entries {
             written.flush = written.flush.max(flush);
             return Ok(None);
         }
-        StagedFile::write(&*self.fs, &self.path, to_text(entries).as_bytes()).at(&self.path).map(Some)
+        StagedFile::write(&*self.fs, &self.path, to_text(entries).as_bytes())
+            .at(&self.path)
+            .map(Some)
     }
 
     /// The second half, for the last flush of a log.
-    pub(crate) fn replace_with(&self, staged: &StagedFile, entries: &[EpochEntry], flush: u64) -> Result<()> {
+    pub(crate) fn replace_with(
+        &self,
+        staged: &StagedFile,
+        entries: &[EpochEntry],
+        flush: u64,
+    ) -> Result<()> {
         let mut written = self.written.lock();
         staged.rename(&*self.fs).at(&self.path)?;
         *written = FileContent { entries: entries.to_vec(), flush };
@@ -212,7 +232,10 @@ fn read_entries(fs: &SharedFileSystem, path: &Path) -> Result<Vec<EpochEntry>> {
     let mut entries: Vec<EpochEntry> = Vec::new();
     for line in read_checkpoint(&**fs, path)? {
         let entry = line.split_once(' ').and_then(|(epoch, offset)| {
-            Some(EpochEntry { epoch: epoch.parse().ok()?, start_offset: offset.trim().parse().ok()? })
+            Some(EpochEntry {
+                epoch: epoch.parse().ok()?,
+                start_offset: offset.trim().parse().ok()?,
+            })
         });
         match (entry, entries.last()) {
             (Some(entry), None) => entries.push(entry),
@@ -225,7 +248,8 @@ fn read_entries(fs: &SharedFileSystem, path: &Path) -> Result<Vec<EpochEntry>> {
                 return Err(StorageError::corrupt(
                     path,
                     format!(
-                        "invalid line {line:?}: expected an epoch and a start offset above those of the previous line"
+                        "invalid line {line:?}: expected an epoch and a start offset above those \
+                         of the previous line"
                     ),
                 ));
             }
@@ -325,7 +349,8 @@ mod tests {
             "0\n1\nx y\n",
             "",
         ] {
-            write_file_atomically(&*fs, Path::new(LEADER_EPOCH_FILE), text.as_bytes()).unwrap_or_default();
+            write_file_atomically(&*fs, Path::new(LEADER_EPOCH_FILE), text.as_bytes())
+                .unwrap_or_default();
             assert_eq!(pairs(&open(&fs).1), []);
         }
     }
@@ -334,7 +359,11 @@ mod tests {
     fn recovered_batch_replaces_contradicting_epochs() {
         let mut cache = cache(&[(0, 0), (1, 35), (3, 36), (8, 40)]);
         cache.assign_recovered(0, 0, 34);
-        assert_eq!(pairs(&cache), [(0, 0), (1, 35), (3, 36), (8, 40)], "nothing contradicts the batch");
+        assert_eq!(
+            pairs(&cache),
+            [(0, 0), (1, 35), (3, 36), (8, 40)],
+            "nothing contradicts the batch"
+        );
         cache.assign_recovered(0, 35, 37);
         assert_eq!(pairs(&cache), [(0, 0), (8, 40)], "the crash undid the truncation to 35");
         cache.assign_recovered(-1, 38, 38);

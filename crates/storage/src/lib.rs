@@ -1,14 +1,17 @@
 //! Kafka's log on disk: segments, indexes, producer state, recovery.
 //!
-//! - [`LogManager`] manages a broker's log directory: its lock, its identity, the checkpoints, and a [`LogHandle`] for each partition.
-//! - [`Log`] is the log of one partition, for appends. [`LogReader`] reads it at the same time, without a lock.
+//! - [`LogManager`] manages a broker's log directory: its lock, its identity, the checkpoints, and
+//!   a [`LogHandle`] for each partition.
+//! - [`Log`] is the log of one partition, for appends. [`LogReader`] reads it at the same time,
+//!   without a lock.
 //! - [`fs`] is the file system interface: the disk, memory, or a disk with injected faults.
 //!
-//! The files have Kafka's formats and names, so `DumpLogSegments` can read them: segments with record batches v2, `.index`, `.timeindex`,
-//! `.txnindex`, `.snapshot`, `leader-epoch-checkpoint`, `partition.metadata`, and the checkpoints of the log directory.
+//! The files have Kafka's formats and names, so `DumpLogSegments` can read them: segments with
+//! record batches v2, `.index`, `.timeindex`, `.txnindex`, `.snapshot`, `leader-epoch-checkpoint`,
+//! `partition.metadata`, and the checkpoints of the log directory.
 //!
-//! All functions are synchronous, get the time as an argument (`now_ms`), and use no global state. [`FsyncPolicy`] explains which failures
-//! an acknowledged record survives.
+//! All functions are synchronous, get the time as an argument (`now_ms`), and use no global state.
+//! [`FsyncPolicy`] explains which failures an acknowledged record survives.
 //!
 //! ```
 //! use std::path::Path;
@@ -51,11 +54,14 @@ pub use error::{ErrorKind, Result, StorageError};
 pub use leader_epoch::{EpochEntry, LEADER_EPOCH_FILE, LeaderEpochFileCache};
 pub use log::{
     AppendOrigin, CheckpointedOffsets, Cleanable, CleanedGroup, CompactionPass, FetchData, Log,
-    LogAppendInfo, LogIntegrity, LogOptions, LogReader, LogView, PRODUCER_ID_EXPIRATION_MS, PendingFlush,
-    SegmentsToRead, TimestampAndOffset, TransactionCheck, ValidatedRecords, VerificationGuard,
+    LogAppendInfo, LogIntegrity, LogOptions, LogReader, LogView, PRODUCER_ID_EXPIRATION_MS,
+    PendingFlush, SegmentsToRead, TimestampAndOffset, TransactionCheck, ValidatedRecords,
+    VerificationGuard,
 };
 pub use log_dir_failure::LogDirFailureChannel;
 pub use log_manager::{LOCK_FILE, LogHandle, LogManager, LogManagerOptions, NewLog};
-pub use producer_state::{BatchMetadata, NUM_BATCHES_TO_RETAIN, ProducerStateEntry, ProducerStateManager};
+pub use producer_state::{
+    BatchMetadata, NUM_BATCHES_TO_RETAIN, ProducerStateEntry, ProducerStateManager,
+};
 pub use topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX, TopicPartition, is_valid_topic_name};
 pub use transaction_index::AbortedTxn;

@@ -1,7 +1,7 @@
 //! [`LogDirFailureChannel`]: reports the failure of a log directory.
 //!
-//! Kafka wraps each operation of a log (`LocalLog.maybeHandleIOException`). Here the file system is wrapped, so that no operation is
-//! missed.
+//! Kafka wraps each operation of a log (`LocalLog.maybeHandleIOException`). Here the file system is
+//! wrapped, so that no operation is missed.
 
 use std::fmt;
 use std::io::{self, ErrorKind, IoSlice};
@@ -10,14 +10,17 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use crate::fs::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, is_transient};
+use crate::fs::{
+    DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, is_transient,
+};
 
 type Listener = Box<dyn Fn() + Send + Sync>;
 
 /// Stores the first failure of a log directory. Clones share it.
 ///
-/// Every failed operation fails the directory, even on a full disk, with two exceptions. Errors about a path are not disk errors: a file
-/// may be missing because its topic was deleted. And if the process has no file descriptors or no memory left, only that operation fails.
+/// Every failed operation fails the directory, even on a full disk, with two exceptions. Errors
+/// about a path are not disk errors: a file may be missing because its topic was deleted. And if
+/// the process has no file descriptors or no memory left, only that operation fails.
 #[derive(Clone, Default)]
 pub struct LogDirFailureChannel(Arc<SharedFailure>);
 
@@ -29,7 +32,9 @@ struct SharedFailure {
 
 impl fmt::Debug for LogDirFailureChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LogDirFailureChannel").field("failure", &self.0.failure).finish_non_exhaustive()
+        f.debug_struct("LogDirFailureChannel")
+            .field("failure", &self.0.failure)
+            .finish_non_exhaustive()
     }
 }
 
@@ -40,8 +45,9 @@ impl LogDirFailureChannel {
         self.0.failure.lock().clone()
     }
 
-    /// Sets a callback for the first failure. It runs on the thread that noticed the failure, possibly with a log locked, so it must only
-    /// notify another thread. Only the first callback is used.
+    /// Sets a callback for the first failure. It runs on the thread that noticed the failure,
+    /// possibly with a log locked, so it must only notify another thread. Only the first callback
+    /// is used.
     pub fn on_failure(&self, listener: impl Fn() + Send + Sync + 'static) {
         let _first = self.0.listener.set(Box::new(listener));
     }

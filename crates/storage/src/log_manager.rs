@@ -14,13 +14,16 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use self::topic_ids::TopicIdJournal;
 use crate::TopicPartition;
 use crate::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, CleanShutdown, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets, read_text, write_offsets,
+    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, CleanShutdown, HIGH_WATERMARK_FILE,
+    LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, read_offsets,
+    read_text, write_offsets,
 };
 use crate::config::{FsyncPolicy, LogConfig};
 use crate::error::{ErrorKind, IoContext, Result, StorageError};
 use crate::fs::{FileLock, OpenMode, SharedFileSystem};
-use crate::log::{CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS};
+use crate::log::{
+    CheckpointedOffsets, Cleanable, Log, LogOptions, LogReader, PRODUCER_ID_EXPIRATION_MS,
+};
 use crate::log_dir_failure::LogDirFailureChannel;
 use crate::topic_partition::{DELETE_SUFFIX, STRAY_SUFFIX};
 
@@ -37,8 +40,9 @@ pub struct LogHandle {
     files: Mutex<()>,
     log: Mutex<Log>,
     reader: LogReader,
-    /// The lock of the directory. Held until the last handle is dropped: an append of a killed broker may still wait for the disk on a
-    /// blocking thread, and another broker must not open the log before that is done.
+    /// The lock of the directory. Held until the last handle is dropped: an append of a killed
+    /// broker may still wait for the disk on a blocking thread, and another broker must not open
+    /// the log before that is done.
     _dir_lock: Arc<dyn FileLock>,
 }
 
@@ -49,9 +53,11 @@ pub struct LogManagerOptions {
     pub fsync: FsyncPolicy,
     /// `producer.id.expiration.ms`.
     pub producer_id_expiration_ms: i64,
-    /// `num.recovery.threads.per.data.dir`: number of logs that are opened at the same time. With 1, logs are also closed one by one.
+    /// `num.recovery.threads.per.data.dir`: number of logs that are opened at the same time. With
+    /// 1, logs are also closed one by one.
     pub recovery_threads: usize,
-    /// If at least this many logs were written to, a shutdown syncs the whole volume instead of each file.
+    /// If at least this many logs were written to, a shutdown syncs the whole volume instead of
+    /// each file.
     pub volume_sync_logs: usize,
     /// Written to `meta.properties` of a new directory, and compared with those of an existing one.
     pub meta_properties: MetaProperties,
@@ -74,8 +80,9 @@ impl LogManagerOptions {
 /// Default of `num.recovery.threads.per.data.dir`.
 const DEFAULT_RECOVERY_THREADS: usize = 2;
 
-/// The number of logs from which a shutdown syncs the whole volume. That also waits for the data of other programs, so fewer logs are
-/// synced individually, which takes less than a third of a second.
+/// The number of logs from which a shutdown syncs the whole volume. That also waits for the data of
+/// other programs, so fewer logs are synced individually, which takes less than a third of a
+/// second.
 const DEFAULT_VOLUME_SYNC_LOGS: usize = 256;
 
 /// Written and deleted to check whether a failed directory works again.
@@ -87,7 +94,8 @@ type Logs = BTreeMap<TopicPartition, Arc<LogHandle>>;
 
 /// The logs of one directory. Nothing else may write to it.
 ///
-/// Lock order: `compaction_lock`, `deletion_lock`, `topic_ids`, `deleted_logs`, `checkpoint_lock`, [`LogHandle::change_files`], the log.
+/// Lock order: `compaction_lock`, `deletion_lock`, `topic_ids`, `deleted_logs`, `checkpoint_lock`,
+/// [`LogHandle::change_files`], the log.
 #[derive(Debug)]
 pub struct LogManager {
     /// Reports errors to `failures`.
@@ -104,7 +112,8 @@ pub struct LogManager {
     topic_ids: Mutex<TopicIdJournal>,
     /// Locked while checkpoints are written, so that an older one never replaces a newer one.
     checkpoint_lock: Mutex<()>,
-    /// Deleted logs that may still be in the checkpoint files. Their entries must not be used for a new log with the same name.
+    /// Deleted logs that may still be in the checkpoint files. Their entries must not be used for a
+    /// new log with the same name.
     deleted_logs: Mutex<BTreeSet<TopicPartition>>,
     /// Locked while logs are deleted, and while all logs are recovered.
     deletion_lock: Mutex<()>,
@@ -132,18 +141,25 @@ impl LogHandle {
         &self.log
     }
 
-    /// Locks the files of the log. Required to delete, replace or truncate segments. Take it before [`log`](Self::log).
+    /// Locks the files of the log. Required to delete, replace or truncate segments. Take it before
+    /// [`log`](Self::log).
     ///
-    /// So the log itself is locked only to read and to change its list of segments, and appends can continue while files are deleted.
+    /// So the log itself is locked only to read and to change its list of segments, and appends can
+    /// continue while files are deleted.
     pub fn change_files(&self) -> MutexGuard<'_, ()> {
         self.files.lock()
     }
 
-    /// Like [`Log::delete_old_segments`], but does not lock the log while files are deleted. Returns the number of deleted segments.
+    /// Like [`Log::delete_old_segments`], but does not lock the log while files are deleted.
+    /// Returns the number of deleted segments.
     ///
     /// # Errors
     /// Storage errors.
-    pub fn delete_old_segments(&self, now_ms: i64, high_watermark: impl Fn() -> i64) -> Result<usize> {
+    pub fn delete_old_segments(
+        &self,
+        now_ms: i64,
+        high_watermark: impl Fn() -> i64,
+    ) -> Result<usize> {
         let mut count = 0;
         loop {
             // Lock for each segment, so that other changes do not have to wait for all of them.
@@ -163,13 +179,15 @@ impl LogHandle {
 }
 
 impl LogManager {
-    /// Opens a log directory with all its logs, and creates it if it does not exist. `config_of` returns the settings of a topic.
+    /// Opens a log directory with all its logs, and creates it if it does not exist. `config_of`
+    /// returns the settings of a topic.
     ///
-    /// First deletes the clean shutdown file: if the process dies from now on, the next start recovers the logs.
+    /// First deletes the clean shutdown file: if the process dies from now on, the next start
+    /// recovers the logs.
     ///
     /// # Errors
-    /// [`StorageError::InvalidState`] if another process uses the directory, or if it belongs to another cluster or node. Or a storage
-    /// error.
+    /// [`StorageError::InvalidState`] if another process uses the directory, or if it belongs to
+    /// another cluster or node. Or a storage error.
     pub fn open(
         fs: SharedFileSystem,
         dir: &Path,
@@ -203,7 +221,8 @@ impl LogManager {
             dir_lock: Arc::from(lock),
         };
         let clean_shutdown = manager.remove_clean_shutdown_file()?;
-        manager.clean_shutdown_epoch = clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
+        manager.clean_shutdown_epoch =
+            clean_shutdown.as_ref().and_then(|shutdown| shutdown.broker_epoch);
         let logs = manager.open_logs(
             clean_shutdown.as_ref(),
             &BTreeMap::new(),
@@ -224,7 +243,8 @@ impl LogManager {
         in_checkpoints.filter(|name| !logs.contains_key(name)).collect()
     }
 
-    /// Opens all logs in the directory. `known` has offsets from memory for logs that were truncated since their last checkpoint.
+    /// Opens all logs in the directory. `known` has offsets from memory for logs that were
+    /// truncated since their last checkpoint.
     fn open_logs(
         &self,
         clean_shutdown: Option<&CleanShutdown>,
@@ -238,7 +258,8 @@ impl LogManager {
         let clean_offsets = self.read_checkpoint(CLEANER_OFFSET_FILE);
         let high_watermarks = self.read_high_watermarks();
         let open = |topic_partition: TopicPartition| {
-            let written = |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
+            let written =
+                |offsets: &BTreeMap<_, _>| offsets.get(&topic_partition).copied().unwrap_or(0);
             let mut offsets = CheckpointedOffsets {
                 recovery_point: written(&recovery_points),
                 log_start_offset: written(&start_offsets),
@@ -254,11 +275,18 @@ impl LogManager {
                 first_dirty_offset: offsets.first_dirty_offset,
                 high_watermark: written(&high_watermarks),
                 clean_shutdown: clean_shutdown.is_some(),
-                closed: clean_shutdown.and_then(|shutdown| shutdown.logs.get(&topic_partition).copied()),
+                closed: clean_shutdown
+                    .and_then(|shutdown| shutdown.logs.get(&topic_partition).copied()),
                 topic_id: topic_ids.get(&topic_partition),
                 ..self.log_options()
             };
-            let log = Log::open(Arc::clone(&self.fs), &self.dir, topic_partition.clone(), options, now_ms)?;
+            let log = Log::open(
+                Arc::clone(&self.fs),
+                &self.dir,
+                topic_partition.clone(),
+                options,
+                now_ms,
+            )?;
             Ok((topic_partition, LogHandle::new(log, Arc::clone(&self.dir_lock))))
         };
         let logs = in_parallel(self.find_logs()?, self.options.recovery_threads, open)?;
@@ -281,7 +309,8 @@ impl LogManager {
     /// # Errors
     /// If it does not work.
     pub fn probe(&self) -> Result<()> {
-        // A directory that was emptied or replaced takes new files, but it is no longer the one that this broker has opened.
+        // A directory that was emptied or replaced takes new files, but it is no longer the one
+        // that this broker has opened.
         if !self.raw_fs.exists(&self.dir.join(META_PROPERTIES_FILE)) {
             return Err(std::io::Error::other("the log directory was deleted: restart the broker"))
                 .at(&self.dir);
@@ -295,11 +324,11 @@ impl LogManager {
         fs.sync_dir(&self.dir).at(&self.dir)
     }
 
-    /// Recovers the directory after a failure: opens all logs again from disk, like a start after a crash. `config_of` returns the settings
-    /// of a topic.
+    /// Recovers the directory after a failure: opens all logs again from disk, like a start after a
+    /// crash. `config_of` returns the settings of a topic.
     ///
-    /// Old log handles accept no appends any more; their readers still work. The directory counts as working afterwards, until the next
-    /// failure.
+    /// Old log handles accept no appends any more; their readers still work. The directory counts
+    /// as working afterwards, until the next failure.
     ///
     /// # Errors
     /// A storage error. No log can be used then, and the caller must try again.
@@ -308,7 +337,8 @@ impl LogManager {
         let _deletion_lock = self.deletion_lock.lock();
         let topic_ids = self.topic_ids.lock();
         let _checkpoint_lock = self.checkpoint_lock.lock();
-        // The checkpoint may be from before a truncation, because it could not be written since. Use the offsets from memory.
+        // The checkpoint may be from before a truncation, because it could not be written since.
+        // Use the offsets from memory.
         let mut known = BTreeMap::new();
         for handle in self.logs() {
             let _files = handle.change_files();
@@ -340,7 +370,8 @@ impl LogManager {
         &self.meta_properties
     }
 
-    /// The broker epoch of the clean shutdown before the directory was opened. `None` after a crash, and for a new directory.
+    /// The broker epoch of the clean shutdown before the directory was opened. `None` after a
+    /// crash, and for a new directory.
     #[must_use]
     pub fn clean_shutdown_epoch(&self) -> Option<i64> {
         self.clean_shutdown_epoch
@@ -358,8 +389,9 @@ impl LogManager {
         self.logs.read().values().cloned().collect()
     }
 
-    /// Flushes all logs for which the [`FsyncPolicy`] requires it. Returns the milliseconds until the next possible flush. Appends continue
-    /// meanwhile. A failed sync poisons that log; the others are still flushed.
+    /// Flushes all logs for which the [`FsyncPolicy`] requires it. Returns the milliseconds until
+    /// the next possible flush. Appends continue meanwhile. A failed sync poisons that log; the
+    /// others are still flushed.
     ///
     /// # Errors
     /// The first failure.
@@ -378,11 +410,13 @@ impl LogManager {
         failed.map(|()| next)
     }
 
-    /// Syncs all full segments, and writes the recovery points and log start offsets of all logs. Call it every minute, like Kafka, to
-    /// limit the data that a recovery must read. Appends continue meanwhile.
+    /// Syncs all full segments, and writes the recovery points and log start offsets of all logs.
+    /// Call it every minute, like Kafka, to limit the data that a recovery must read. Appends
+    /// continue meanwhile.
     ///
     /// # Errors
-    /// The first error. A failed sync poisons that log; the recovery points of the others are still written.
+    /// The first error. A failed sync poisons that log; the recovery points of the others are still
+    /// written.
     pub fn checkpoint(&self) -> Result<()> {
         let mut failed = Ok(());
         for handle in self.logs() {
@@ -394,7 +428,8 @@ impl LogManager {
         failed.and(self.checkpoint_recovery_points())
     }
 
-    /// Writes the log start offsets of all logs, so that deleted records do not reappear after a crash.
+    /// Writes the log start offsets of all logs, so that deleted records do not reappear after a
+    /// crash.
     ///
     /// # Errors
     /// Storage errors.
@@ -403,9 +438,10 @@ impl LogManager {
         self.write_log_start_offsets()
     }
 
-    /// Writes the recovery points and log start offsets of all logs, without syncing them. Required after a truncation that decreased a
-    /// recovery point, before the next append (Kafka: `LogManager.truncateTo`). Otherwise, after a power cut, the old recovery point would
-    /// cover records that were never synced.
+    /// Writes the recovery points and log start offsets of all logs, without syncing them. Required
+    /// after a truncation that decreased a recovery point, before the next append (Kafka:
+    /// `LogManager.truncateTo`). Otherwise, after a power cut, the old recovery point would cover
+    /// records that were never synced.
     ///
     /// # Errors
     /// Storage errors.
@@ -417,7 +453,8 @@ impl LogManager {
             .iter()
             .map(|handle| (handle.topic_partition().clone(), recovery_point(handle)))
             .collect();
-        // Write the log start offsets first: a recovery point is valid only with the start offset that belongs to it.
+        // Write the log start offsets first: a recovery point is valid only with the start offset
+        // that belongs to it.
         self.write_log_start_offsets()?;
         write_offsets(&*self.fs, &self.dir.join(RECOVERY_POINT_FILE), &recovery_points)
     }
@@ -433,10 +470,12 @@ impl LogManager {
         write_offsets(&*self.fs, &self.dir.join(LOG_START_OFFSET_FILE), &start_offsets)
     }
 
-    /// Compacts all logs that need it, the dirtiest first. Returns the number of passes. `high_watermark` returns the high watermark of a
-    /// partition, or `None` to skip it. Appends and reads continue meanwhile.
+    /// Compacts all logs that need it, the dirtiest first. Returns the number of passes.
+    /// `high_watermark` returns the high watermark of a partition, or `None` to skip it. Appends
+    /// and reads continue meanwhile.
     ///
-    /// A log with a corrupt batch is logged as an error, and not compacted again until it is recovered.
+    /// A log with a corrupt batch is logged as an error, and not compacted again until it is
+    /// recovered.
     ///
     /// # Errors
     /// If the cleaner offset checkpoint cannot be written.
@@ -451,8 +490,8 @@ impl LogManager {
         while let Some((handle, cleanable)) = self.dirtiest(now_ms, &high_watermark, &skipped) {
             let name = handle.topic_partition();
             match compact(&handle, cleanable, now_ms) {
-                // Skip a log whose pass made no progress. The high watermark of a follower can be in the middle of the first dirty batch.
-                // Another pass would be the same.
+                // Skip a log whose pass made no progress. The high watermark of a follower can be
+                // in the middle of the first dirty batch. Another pass would be the same.
                 Ok(true) if handle.log().lock().first_dirty_offset() <= cleanable.first_dirty => {
                     skipped.insert(name.clone());
                 }
@@ -481,7 +520,8 @@ impl LogManager {
         high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
         skipped: &BTreeSet<TopicPartition>,
     ) -> Option<(Arc<LogHandle>, Cleanable)> {
-        let logs = self.logs().into_iter().filter(|handle| !skipped.contains(handle.topic_partition()));
+        let logs =
+            self.logs().into_iter().filter(|handle| !skipped.contains(handle.topic_partition()));
         let cleanable = logs.filter_map(|handle| {
             let high_watermark = high_watermark(handle.topic_partition())?;
             let cleanable = handle.log().lock().cleanable(now_ms, high_watermark)?;
@@ -490,14 +530,20 @@ impl LogManager {
         cleanable.max_by(|(_, one), (_, other)| one.dirty_ratio.total_cmp(&other.dirty_ratio))
     }
 
-    /// Updates the checkpoint files after a truncation, if it decreased an offset in them. `before` has the offsets from before the
-    /// truncation.
+    /// Updates the checkpoint files after a truncation, if it decreased an offset in them. `before`
+    /// has the offsets from before the truncation.
     ///
     /// # Errors
     /// Storage errors.
-    pub fn checkpoint_truncation(&self, log: &LogHandle, before: CheckpointedOffsets) -> Result<()> {
+    pub fn checkpoint_truncation(
+        &self,
+        log: &LogHandle,
+        before: CheckpointedOffsets,
+    ) -> Result<()> {
         let now = log.log().lock().checkpointed_offsets();
-        if now.recovery_point < before.recovery_point || now.log_start_offset < before.log_start_offset {
+        if now.recovery_point < before.recovery_point
+            || now.log_start_offset < before.log_start_offset
+        {
             self.checkpoint_recovery_points()?;
         }
         if now.first_dirty_offset < before.first_dirty_offset {
@@ -522,11 +568,15 @@ impl LogManager {
     ///
     /// # Errors
     /// Storage errors.
-    pub fn checkpoint_high_watermarks(&self, high_watermarks: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+    pub fn checkpoint_high_watermarks(
+        &self,
+        high_watermarks: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<()> {
         write_offsets(&*self.fs, &self.dir.join(HIGH_WATERMARK_FILE), high_watermarks)
     }
 
-    /// The high watermarks from `replication-offset-checkpoint`. Empty if the file is missing or corrupt.
+    /// The high watermarks from `replication-offset-checkpoint`. Empty if the file is missing or
+    /// corrupt.
     #[must_use]
     pub fn read_high_watermarks(&self) -> BTreeMap<TopicPartition, i64> {
         self.read_checkpoint(HIGH_WATERMARK_FILE)
@@ -541,8 +591,8 @@ impl LogManager {
         }
     }
 
-    /// Reads a checkpoint, and ignores it if it is corrupt. That loses no data: recovery takes longer, and a few deleted records may
-    /// reappear.
+    /// Reads a checkpoint, and ignores it if it is corrupt. That loses no data: recovery takes
+    /// longer, and a few deleted records may reappear.
     fn read_checkpoint(&self, name: &str) -> BTreeMap<TopicPartition, i64> {
         read_offsets(&*self.fs, &self.dir.join(name)).unwrap_or_else(|error| {
             tracing::warn!(%error, "ignoring the checkpoint: the logs are recovered from their start");
@@ -567,7 +617,8 @@ impl LogManager {
     /// Finds all logs in the directory, and completes deletions that a crash interrupted.
     fn find_logs(&self) -> Result<Vec<TopicPartition>> {
         let mut found = Vec::new();
-        for entry in self.fs.list(&self.dir).at(&self.dir)?.into_iter().filter(|entry| entry.is_dir) {
+        for entry in self.fs.list(&self.dir).at(&self.dir)?.into_iter().filter(|entry| entry.is_dir)
+        {
             if entry.name.ends_with(DELETE_SUFFIX) {
                 let path = self.dir.join(&entry.name);
                 self.fs.remove_dir_all(&path).at(&path)?;
@@ -598,7 +649,8 @@ fn compact(handle: &LogHandle, cleanable: Cleanable, now_ms: i64) -> Result<bool
     Ok(true)
 }
 
-/// Runs `work` for all items, on at most `threads` threads including this one. After an error, starts no further items.
+/// Runs `work` for all items, on at most `threads` threads including this one. After an error,
+/// starts no further items.
 ///
 /// # Errors
 /// One of the errors of `work`.
@@ -636,9 +688,12 @@ fn in_parallel<T: Send, V: Send>(
 fn lock_dir(fs: &SharedFileSystem, dir: &Path) -> Result<Box<dyn FileLock>> {
     let path = dir.join(LOCK_FILE);
     match fs.lock(&path) {
-        Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => Err(StorageError::InvalidState(
-            format!("{} is in use by another broker: stop it, or use another directory", dir.display()),
-        )),
+        Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
+            Err(StorageError::InvalidState(format!(
+                "{} is in use by another broker: stop it, or use another directory",
+                dir.display()
+            )))
+        }
         other => other.at(&path),
     }
 }
@@ -657,7 +712,9 @@ fn check_meta_properties(
         error => Err(error),
     });
     match found? {
-        Some(found) if found.cluster_id == wanted.cluster_id && found.node_id == wanted.node_id => Ok(found),
+        Some(found) if found.cluster_id == wanted.cluster_id && found.node_id == wanted.node_id => {
+            Ok(found)
+        }
         Some(found) => Err(StorageError::InvalidState(format!(
             "{} belongs to node {} of cluster {}, not to node {} of cluster {}",
             dir.display(),

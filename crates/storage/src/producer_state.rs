@@ -50,7 +50,8 @@ impl BatchMetadata {
 
     /// Whether `header` has the same sequence numbers.
     fn is_same(&self, header: &BatchHeader) -> bool {
-        self.last_sequence == header.last_sequence() && self.offset_delta == header.last_offset_delta
+        self.last_sequence == header.last_sequence()
+            && self.offset_delta == header.last_offset_delta
     }
 }
 
@@ -120,7 +121,8 @@ pub struct ProducerStateManager {
     producers: BTreeMap<i64, ProducerStateEntry>,
     /// The first offsets of all open transactions.
     pub(crate) open_transactions: BTreeSet<i64>,
-    /// The lowest sequence number that an unknown producer has sent, by producer id and epoch (Kafka: `VerificationStateEntry`).
+    /// The lowest sequence number that an unknown producer has sent, by producer id and epoch
+    /// (Kafka: `VerificationStateEntry`).
     first_sequences: BTreeMap<(i64, i16), i32>,
     /// The offset of the latest marker whose producer has expired.
     pub(crate) last_forgotten_marker: Option<i64>,
@@ -149,7 +151,8 @@ impl ProducerStateManager {
         self.producers.values().any(|entry| entry.coordinator_epoch >= 0)
     }
 
-    /// Notes a batch that waits for its verification. If that fails, the producer's next batch must not be appended before it.
+    /// Notes a batch that waits for its verification. If that fails, the producer's next batch must
+    /// not be appended before it.
     pub(crate) fn expect_sequence(&mut self, producer_id: i64, producer_epoch: i16, sequence: i32) {
         if self.producers.contains_key(&producer_id) {
             return;
@@ -173,7 +176,8 @@ impl ProducerStateManager {
 
     /// Checks that a batch follows the producer's last one.
     ///
-    /// An unknown producer may start with any sequence number: its state may have expired (KIP-360).
+    /// An unknown producer may start with any sequence number: its state may have expired
+    /// (KIP-360).
     ///
     /// # Errors
     /// [`StorageError::OutOfOrderSequence`].
@@ -202,8 +206,14 @@ impl ProducerStateManager {
         if in_sequence {
             return Ok(());
         }
-        let last_sequence = if producer_epoch == entry.producer_epoch { last_sequence } else { NO_SEQUENCE };
-        Err(StorageError::OutOfOrderSequence { producer_id, producer_epoch, sequence, last_sequence })
+        let last_sequence =
+            if producer_epoch == entry.producer_epoch { last_sequence } else { NO_SEQUENCE };
+        Err(StorageError::OutOfOrderSequence {
+            producer_id,
+            producer_epoch,
+            sequence,
+            last_sequence,
+        })
     }
 
     /// Records a data batch by its header. Returns whether it begins a transaction.
@@ -213,7 +223,8 @@ impl ProducerStateManager {
         if header.base_sequence != NO_SEQUENCE {
             entry.add(BatchMetadata::of(header));
         }
-        let begins = header.attributes.is_transactional() && entry.current_txn_first_offset.is_none();
+        let begins =
+            header.attributes.is_transactional() && entry.current_txn_first_offset.is_none();
         if begins {
             entry.current_txn_first_offset = Some(header.base_offset);
             self.open_transactions.insert(header.base_offset);
@@ -221,7 +232,8 @@ impl ProducerStateManager {
         begins
     }
 
-    /// Records a control batch. `marker` is `None` if compaction has removed its record. Returns the transaction that it ends.
+    /// Records a control batch. `marker` is `None` if compaction has removed its record. Returns
+    /// the transaction that it ends.
     pub(crate) fn update_marker(
         &mut self,
         header: &BatchHeader,
@@ -230,8 +242,10 @@ impl ProducerStateManager {
         let entry = self.entry(header);
         entry.last_timestamp = header.max_timestamp;
         entry.last_marker_offset = Some(header.base_offset);
-        entry.coordinator_epoch = marker.map_or(entry.coordinator_epoch, |marker| marker.coordinator_epoch);
-        let (first_offset, last_offset) = (entry.current_txn_first_offset.take()?, header.base_offset);
+        entry.coordinator_epoch =
+            marker.map_or(entry.coordinator_epoch, |marker| marker.coordinator_epoch);
+        let (first_offset, last_offset) =
+            (entry.current_txn_first_offset.take()?, header.base_offset);
         self.open_transactions.remove(&first_offset);
         let aborted = marker.is_some_and(|marker| !marker.commit).then(|| AbortedTxn {
             producer_id: header.producer_id,
@@ -252,8 +266,8 @@ impl ProducerStateManager {
         entry
     }
 
-    /// Adds the batches before the last one of each producer, which a snapshot does not contain. `headers` are the batches at the end of
-    /// the log, in order.
+    /// Adds the batches before the last one of each producer, which a snapshot does not contain.
+    /// `headers` are the batches at the end of the log, in order.
     pub(crate) fn add_older_batches(&mut self, headers: &[BatchHeader]) {
         let mut recent = Self::default();
         for header in headers {
@@ -270,15 +284,16 @@ impl ProducerStateManager {
         }
     }
 
-    /// Removes producers that were idle for `expiration_ms`, have no open transaction, and have written nothing from offset `active_from`
-    /// on.
+    /// Removes producers that were idle for `expiration_ms`, have no open transaction, and have
+    /// written nothing from offset `active_from` on.
     pub(crate) fn remove_expired(&mut self, now_ms: i64, expiration_ms: i64, active_from: i64) {
         self.producers.retain(|_, entry| {
             let is_kept = entry.current_txn_first_offset.is_some()
                 || now_ms.saturating_sub(entry.last_timestamp) < expiration_ms
                 || entry.batches.back().is_some_and(|batch| batch.last_offset >= active_from);
             if !is_kept {
-                self.last_forgotten_marker = self.last_forgotten_marker.max(entry.last_marker_offset);
+                self.last_forgotten_marker =
+                    self.last_forgotten_marker.max(entry.last_marker_offset);
             }
             is_kept
         });

@@ -1,6 +1,8 @@
-//! `.txnindex`: the aborted transactions whose markers are in a segment (Kafka: `TransactionIndex`).
+//! `.txnindex`: the aborted transactions whose markers are in a segment (Kafka:
+//! `TransactionIndex`).
 //!
-//! The file is created with its first entry. Aborts are rare, so all entries are in memory too, and a fetch never reads the file.
+//! The file is created with its first entry. Aborts are rare, so all entries are in memory too, and
+//! a fetch never reads the file.
 
 use std::io::IoSlice;
 use std::path::PathBuf;
@@ -15,7 +17,8 @@ use crate::fs::{FileSystem, OpenMode, SharedFile, read_up_to};
 const VERSION: i16 = 0;
 const ENTRY_BYTES: usize = 34;
 
-/// An aborted transaction. Consumers with `read_committed` skip the producer's batches between its offsets.
+/// An aborted transaction. Consumers with `read_committed` skip the producer's batches between its
+/// offsets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AbortedTxn {
     /// The producer id.
@@ -43,7 +46,9 @@ impl AbortedTxn {
 
     fn write(&self, out: &mut Vec<u8>) {
         out.put_i16(VERSION);
-        for field in [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset] {
+        for field in
+            [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset]
+        {
             out.put_i64(field);
         }
     }
@@ -53,7 +58,8 @@ impl AbortedTxn {
 #[derive(Debug)]
 pub(crate) struct TransactionIndex {
     path: PathBuf,
-    /// The file with the number of entries, which shows that the index is missing or cut short. Kafka has none.
+    /// The file with the number of entries, which shows that the index is missing or cut short.
+    /// Kafka has none.
     count_path: PathBuf,
     files: OnceLock<TransactionIndexFiles>,
     /// Sorted by the offsets of the markers. Never locked while a thread waits for the disk.
@@ -77,11 +83,14 @@ impl TransactionIndex {
     pub(crate) fn load(&self, fs: &dyn FileSystem) -> Result<bool> {
         let files = self.open(fs)?;
         let content = read_up_to(&*files.index, 0, usize::MAX).at(&self.path)?;
-        let count =
-            read_up_to(&*files.count, 0, size_of::<u64>()).at(&self.count_path)?.try_get_u64().unwrap_or(0);
+        let count = read_up_to(&*files.count, 0, size_of::<u64>())
+            .at(&self.count_path)?
+            .try_get_u64()
+            .unwrap_or(0);
         let entries: Option<Vec<_>> = content.chunks(ENTRY_BYTES).map(AbortedTxn::read).collect();
         let entries = entries.filter(|entries| entries.len() as u64 >= count);
-        let Some(entries) = entries.filter(|entries| entries.is_sorted_by_key(|entry| entry.last_offset))
+        let Some(entries) =
+            entries.filter(|entries| entries.is_sorted_by_key(|entry| entry.last_offset))
         else {
             tracing::warn!(path = %self.path.display(), "rebuilding the corrupt transaction index");
             return Ok(false);
@@ -99,7 +108,12 @@ impl TransactionIndex {
     }
 
     /// Replaces the entries whose markers are at or after `offset`.
-    pub(crate) fn replace_from(&self, fs: &dyn FileSystem, offset: i64, new: &[AbortedTxn]) -> Result<()> {
+    pub(crate) fn replace_from(
+        &self,
+        fs: &dyn FileSystem,
+        offset: i64,
+        new: &[AbortedTxn],
+    ) -> Result<()> {
         if new.is_empty() && !self.has_file() {
             return Ok(());
         }
@@ -141,8 +155,11 @@ mod tests {
 
     #[test]
     fn entry_needs_its_version_and_a_record_before_the_marker() {
-        for (version, last_offset, is_valid) in [(0, 6, true), (1, 6, false), (0, 5, false), (0, 4, false)] {
-            let entry = AbortedTxn { producer_id: 1, first_offset: 5, last_offset, last_stable_offset: 7 };
+        for (version, last_offset, is_valid) in
+            [(0, 6, true), (1, 6, false), (0, 5, false), (0, 4, false)]
+        {
+            let entry =
+                AbortedTxn { producer_id: 1, first_offset: 5, last_offset, last_stable_offset: 7 };
             let mut bytes = Vec::new();
             entry.write(&mut bytes);
             bytes[1] = version;

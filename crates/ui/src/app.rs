@@ -1,6 +1,7 @@
 //! [`App`]: the state that all requests and background tasks share.
 //!
-//! Each field has its own submodule. The request handlers of the pages are in other modules, and share data only through `App`.
+//! Each field has its own submodule. The request handlers of the pages are in other modules, and
+//! share data only through `App`.
 
 pub(crate) mod cluster;
 mod commit_progress;
@@ -33,7 +34,8 @@ use self::topic_stats::TopicStatsCache;
 use self::usage::Usage;
 use crate::config::ClusterConfig;
 
-/// The timeout of a request that is repeated anyway. A dead broker delays the figures of the others for this long.
+/// The timeout of a request that is repeated anyway. A dead broker delays the figures of the others
+/// for this long.
 pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) type AppState = State<Arc<App>>;

@@ -22,7 +22,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const LARGE_INTERVAL: Duration = Duration::from_secs(30);
 const LARGE_PARTITIONS: usize = 10_000;
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the client gets to try connecting again, so that the reported failures are not those of older attempts.
+/// How long the client gets to try connecting again, so that the reported failures are not those of
+/// older attempts.
 const RECONNECT_TIME: Duration = Duration::from_millis(1500);
 
 pub(crate) async fn poll_metadata(app: Arc<App>) {
@@ -64,7 +65,8 @@ async fn fetch(watch: &MetadataWatch) -> Result<Arc<Cluster>, BTreeMap<String, S
         let have_all_failed = view.connection_failures.len() >= view.cluster.nodes().len();
         if have_all_failed || started_at.elapsed() >= METADATA_TIMEOUT {
             let reason = view.fatal.as_deref().unwrap_or("no answer");
-            let silent = view.cluster.nodes().map(|node| (node.to_string(), format!("{node}: {reason}")));
+            let silent =
+                view.cluster.nodes().map(|node| (node.to_string(), format!("{node}: {reason}")));
             let failed = view
                 .connection_failures
                 .iter()
@@ -80,21 +82,27 @@ async fn complete(app: &App, mut snapshot: ClusterSnapshot) -> ClusterSnapshot {
         let mut faults = state.faults;
         faults.extend(Some(state.state).filter(|word| word != "running"));
         snapshot.health.has_faults |= !faults.is_empty();
-        if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state.broker == broker.id) {
+        if let Some(broker) = snapshot.brokers.values_mut().find(|broker| state.broker == broker.id)
+        {
             broker.faults = faults;
         }
     }
     for id in &app.groups.latest().silent_brokers {
-        if let Some(broker) = snapshot.brokers.get_mut(id).filter(|broker| broker.away_since.is_none()) {
+        if let Some(broker) =
+            snapshot.brokers.get_mut(id).filter(|broker| broker.away_since.is_none())
+        {
             broker.faults.push("no answer".to_owned());
             snapshot.health.silent.push(*id);
         }
     }
     for (id, has_working_disk) in app.usage.latest().disks.failures(now_ms()) {
-        if let Some(broker) = snapshot.brokers.get_mut(&id).filter(|broker| broker.away_since.is_none()) {
+        if let Some(broker) =
+            snapshot.brokers.get_mut(&id).filter(|broker| broker.away_since.is_none())
+        {
             broker.faults.push("disk offline".to_owned());
             snapshot.health.failed_disks.push(id);
-            // A partition with a second replica in sync gets another leader, or shows that the disk works again.
+            // A partition with a second replica in sync gets another leader, or shows that the disk
+            // works again.
             let alone = snapshot
                 .partitions()
                 .filter(|partition| partition.leader == Some(id) && partition.isr.len() == 1)
@@ -124,7 +132,10 @@ pub(crate) struct ClusterParams {
 }
 
 pub(crate) async fn get(State(app): AppState, Query(params): Query<ClusterParams>) -> Json<Value> {
-    Json(if params.refresh { app.cluster.refresh().await } else { app.cluster.current().await }.to_json())
+    Json(
+        if params.refresh { app.cluster.refresh().await } else { app.cluster.current().await }
+            .to_json(),
+    )
 }
 
 pub(crate) async fn get_broker(
@@ -133,9 +144,11 @@ pub(crate) async fn get_broker(
     Query(paging): Query<Paging>,
 ) -> ApiResult {
     let snapshot = app.cluster.current().await;
-    let mut json =
-        json!(snapshot.brokers.get(&id).ok_or_else(|| ApiError::not_found(&format!("broker {id}")))?);
-    let partitions = snapshot.partitions().filter(|partition| partition.replicas.contains(&id)).collect();
+    let mut json = json!(
+        snapshot.brokers.get(&id).ok_or_else(|| ApiError::not_found(&format!("broker {id}")))?
+    );
+    let partitions =
+        snapshot.partitions().filter(|partition| partition.replicas.contains(&id)).collect();
     json["partitions"] = partition_rows(&app, partitions, &paging).await;
     json["log_dirs"] = json!(app.usage.latest().disks.log_dirs.get(&id));
     Ok(Json(json))

@@ -8,7 +8,8 @@ use milena::properties::{ClientKind, clients_of};
 use milena::{Admin, Consumer, Producer};
 use milena_schemas::SchemaRegistry;
 
-/// The settings of all clients, unless the user has chosen others. Each client gets only the settings that apply to it.
+/// The settings of all clients, unless the user has chosen others. Each client gets only the
+/// settings that apply to it.
 const DEFAULTS: [(&str, &str); 4] = [
     ("client.id", "milena-ui"),
     ("default.api.timeout.ms", "15000"),
@@ -46,7 +47,8 @@ pub struct ClusterConfig {
     pub admin_settings: Vec<(String, String)>,
     /// The settings of the consumers, with bootstrap.servers.
     pub consumer_settings: Vec<(String, String)>,
-    /// The settings of a group member, such as group.id. The page joins no group, but its doctor checks them.
+    /// The settings of a group member, such as group.id. The page joins no group, but its doctor
+    /// checks them.
     pub group_settings: Vec<(String, String)>,
     /// The settings of the producers, with bootstrap.servers.
     pub producer_settings: Vec<(String, String)>,
@@ -65,7 +67,9 @@ pub struct ControlAccess {
 
 impl ClusterConfig {
     pub(crate) fn admin(&self) -> milena::Result<Admin> {
-        Admin::from_properties(with_defaults(ClientKind::Admin, &self.admin_settings)).all_topics().build()
+        Admin::from_properties(with_defaults(ClientKind::Admin, &self.admin_settings))
+            .all_topics()
+            .build()
     }
 
     pub(crate) fn doctor(&self) -> Doctor {
@@ -75,7 +79,8 @@ impl ClusterConfig {
         Doctor::from_properties(settings)
     }
 
-    /// Starts a consumer with small fetches, whatever the user's file says. The memory limit depends on them (behaviour ui_06).
+    /// Starts a consumer with small fetches, whatever the user's file says. The memory limit
+    /// depends on them (behaviour ui_06).
     pub(crate) fn consumer(&self, fetch_max_wait_ms: u32) -> milena::Result<Consumer> {
         self.isolated_consumer(fetch_max_wait_ms, false)
     }
@@ -98,7 +103,8 @@ impl ClusterConfig {
             .build()
     }
 
-    /// Starts a producer that gives up while the user still waits, so that no record is written long after its error.
+    /// Starts a producer that gives up while the user still waits, so that no record is written
+    /// long after its error.
     pub(crate) fn producer(&self) -> milena::Result<Producer> {
         Producer::from_properties(with_defaults(ClientKind::Producer, &self.producer_settings))
             .set("linger.ms", "0")

@@ -1,4 +1,5 @@
-//! Runs `milena doctor` for the Cluster view. It asks each broker for all metadata, so all tabs share one run.
+//! Runs `milena doctor` for the Cluster view. It asks each broker for all metadata, so all tabs
+//! share one run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +27,9 @@ pub(crate) async fn poll(app: Arc<App>) {
     };
     let mut last_run: Option<(Instant, _)> = None;
     loop {
-        let is_outdated =
-            || last_run.as_ref().is_none_or(|(at, old)| at.elapsed() >= INTERVAL || *old != health());
+        let is_outdated = || {
+            last_run.as_ref().is_none_or(|(at, old)| at.elapsed() >= INTERVAL || *old != health())
+        };
         app.diagnosis.wait_until_due(|| app.live.is_wanted(CHANNEL) && is_outdated()).await;
         app.live.publish_state(CHANNEL, "doctor", &app.diagnosis.latest().to_json(true));
         let health_before = health();

@@ -31,7 +31,8 @@ pub(crate) async fn start(State(app): AppState, Json(request): Json<PlayRequest>
     tokio::task::spawn_blocking(move || {
         let progress = RefCell::new(Value::Null);
         let publish = |running: bool, error: Option<String>| {
-            let state = json!({ "running": running, "error": error, "progress": *progress.borrow() });
+            let state =
+                json!({ "running": running, "error": error, "progress": *progress.borrow() });
             app.live.publish_state("incident", "incident", &state);
         };
         publish(true, None);
@@ -53,7 +54,9 @@ pub(crate) async fn plot(State(app): AppState) -> ApiResult<Response> {
         .lock()
         .clone()
         .ok_or_else(|| ApiError::not_found("plot yet: play the incident first"))?;
-    let headers =
-        [("content-type", "image/svg+xml"), ("content-disposition", "attachment; filename=incident.svg")];
+    let headers = [
+        ("content-type", "image/svg+xml"),
+        ("content-disposition", "attachment; filename=incident.svg"),
+    ];
     Ok((headers, svg).into_response())
 }

@@ -1,9 +1,11 @@
-//! The web page of `milena ui` and its HTTP interface. It shows any Kafka cluster, and can break an embedded one.
+//! The web page of `milena ui` and its HTTP interface. It shows any Kafka cluster, and can break an
+//! embedded one.
 //!
-//! This crate is a part of the `milena` command, and its Rust API is not stable. Start with [`UiServer`].
+//! This crate is a part of the `milena` command, and its Rust API is not stable. Start with
+//! [`UiServer`].
 //!
-//! `server` has the routes, and each page has a module for its data. Tasks refresh the state in `app`, which
-//! all tabs share.
+//! `server` has the routes, and each page has a module for its data. Tasks refresh the state in
+//! `app`, which all tabs share.
 #![forbid(unsafe_code)]
 
 mod app;

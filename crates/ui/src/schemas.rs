@@ -14,7 +14,8 @@ use tokio::time::timeout;
 use crate::app::{App, AppState};
 use crate::http::{ApiError, ApiResult};
 
-/// Shorter than the client's default timeout, which suits a service but is too long for a user who waits for a page.
+/// Shorter than the client's default timeout, which suits a service but is too long for a user who
+/// waits for a page.
 pub(crate) const REGISTRY_TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_SUBJECTS: usize = 20;
 
@@ -28,8 +29,9 @@ fn registry(app: &App) -> ApiResult<&SchemaRegistry> {
 }
 
 async fn ask<T>(request: impl Future<Output = milena_schemas::Result<T>>) -> ApiResult<T> {
-    let response =
-        timeout(REGISTRY_TIMEOUT, request).await.map_err(|_| ApiError::unavailable(silence_message()))?;
+    let response = timeout(REGISTRY_TIMEOUT, request)
+        .await
+        .map_err(|_| ApiError::unavailable(silence_message()))?;
     response.map_err(|error| {
         let status = match error.kind() {
             ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
@@ -46,20 +48,22 @@ pub(crate) async fn of_topic(State(app): AppState, Path(topic): Path<String>) ->
     let registry = registry(&app)?;
     let all = ask(async {
         // A user may have the permission to read a subject, but not to list them.
-        registry
-            .subjects()
-            .await
-            .or_else(|error| if error.kind() == ErrorKind::Denied { Ok(Vec::new()) } else { Err(error) })
+        registry.subjects().await.or_else(|error| {
+            if error.kind() == ErrorKind::Denied { Ok(Vec::new()) } else { Err(error) }
+        })
     });
     let (all, cluster) = (all.await?, app.cluster.current().await);
     let of_records = all.into_iter().filter(|subject| {
-        // TopicRecordNameStrategy. The name of a record has no `-`, so `orders-eu-a.B` is not of the topic `orders`.
+        // TopicRecordNameStrategy. The name of a record has no `-`, so `orders-eu-a.B` is not of
+        // the topic `orders`.
         let name = subject.strip_prefix(&topic).and_then(|rest| rest.strip_prefix('-'));
         name.is_some_and(|name| !name.contains('-') && !["key", "value"].contains(&name))
             && cluster.topic(subject).is_none()
     });
-    let (mut subjects, mut rows) =
-        (["value", "key"].map(|part| format!("{topic}-{part}")).into_iter().chain(of_records), Vec::new());
+    let (mut subjects, mut rows) = (
+        ["value", "key"].map(|part| format!("{topic}-{part}")).into_iter().chain(of_records),
+        Vec::new(),
+    );
     for subject in subjects.by_ref().take(MAX_SUBJECTS) {
         match ask(registry.version(&subject, Version::Latest)).await {
             Ok(latest) => rows.push(json!({ "subject": subject, "version": latest.version, "id": latest.id, "format": latest.schema.format })),
@@ -78,11 +82,15 @@ pub(crate) struct SubjectParams {
 }
 
 /// Returns a version of a subject, and the numbers of all its versions.
-pub(crate) async fn of_subject(State(app): AppState, Query(params): Query<SubjectParams>) -> ApiResult {
+pub(crate) async fn of_subject(
+    State(app): AppState,
+    Query(params): Query<SubjectParams>,
+) -> ApiResult {
     let registry = registry(&app)?;
     let found =
-        ask(registry.version(&params.subject, params.version.map_or(Version::Latest, Version::Number)))
-            .await?;
+        ask(registry
+            .version(&params.subject, params.version.map_or(Version::Latest, Version::Number)))
+        .await?;
     let mut json = schema_json(found.id, &found.schema);
     json["version"] = found.version.into();
     json["versions"] = ask(registry.versions(&params.subject)).await?.into();

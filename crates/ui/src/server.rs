@@ -36,7 +36,8 @@ const MAX_HEADER_BYTES: usize = 32 << 10;
 const MAX_BODY_BYTES: usize = 8 << 20;
 /// A connection without a complete request is closed after this time.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// A shorter timeout for when many connections are open and a token is required, so that idle connections cannot lock the user out.
+/// A shorter timeout for when many connections are open and a token is required, so that idle
+/// connections cannot lock the user out.
 const CROWDED_HEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A server that has its port, but does not answer yet.
@@ -58,8 +59,9 @@ impl UiServer {
     /// The address is taken, or [`io::ErrorKind::InvalidInput`] for an invalid base path or token.
     pub fn bind(config: AccessConfig) -> io::Result<Self> {
         let first_free = || {
-            let found =
-                DEFAULT_PORTS.into_iter().find_map(|port| listen((Ipv4Addr::LOCALHOST, port).into()).ok());
+            let found = DEFAULT_PORTS
+                .into_iter()
+                .find_map(|port| listen((Ipv4Addr::LOCALHOST, port).into()).ok());
             found.ok_or_else(|| io::ErrorKind::AddrInUse.into())
         };
         let listener = config.listen.map_or_else(first_free, listen).map_err(|error| {
@@ -68,7 +70,8 @@ impl UiServer {
             ))
         })?;
         let access = Access::new(config, listener.local_addr()?);
-        let access = access.map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
+        let access =
+            access.map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
         Ok(Self { listener, access: Arc::new(access) })
     }
 
@@ -81,7 +84,11 @@ impl UiServer {
     ///
     /// # Errors
     /// A setting of a client is invalid.
-    pub async fn start(self, mut config: ClusterConfig, player: IncidentPlayer) -> milena::Result<RunningUi> {
+    pub async fn start(
+        self,
+        mut config: ClusterConfig,
+        player: IncidentPlayer,
+    ) -> milena::Result<RunningUi> {
         // Report invalid settings now, and not with the first click.
         config.consumer(0)?;
         if self.access.allows_writes() {

@@ -17,9 +17,11 @@ pub(crate) async fn of_broker(State(app): AppState, Path(id): Path<i32>) -> ApiR
     describe(&app, ConfigResource::Broker(id)).await
 }
 
-/// Returns the changed settings first. Values are strings, so that they keep all digits (behaviour ui_01).
+/// Returns the changed settings first. Values are strings, so that they keep all digits (behaviour
+/// ui_01).
 async fn describe(app: &App, resource: ConfigResource) -> ApiResult {
-    let mut entries = app.admin.describe_configs([resource]).include_documentation().await?.all()?.concat();
+    let mut entries =
+        app.admin.describe_configs([resource]).include_documentation().await?.all()?.concat();
     entries.sort_by_key(|entry| (entry.is_default, entry.source != ConfigSource::DynamicTopic));
     let rows = entries.iter().map(|entry| {
         json!({

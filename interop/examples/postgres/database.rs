@@ -4,16 +4,21 @@ use milena::processor::HandlerError;
 use milena::{BoxError, ConsumerRecord};
 use tokio_postgres::Client;
 
-pub(crate) async fn insert(client: &Client, records: &[ConsumerRecord]) -> Result<(), HandlerError> {
+pub(crate) async fn insert(
+    client: &Client,
+    records: &[ConsumerRecord],
+) -> Result<(), HandlerError> {
     let mut ids = Vec::new();
     let mut amounts = Vec::new();
     for record in records {
-        let (id, cents) = parse_payment(record).map_err(|error| HandlerError::bad_record(record, error))?;
+        let (id, cents) =
+            parse_payment(record).map_err(|error| HandlerError::bad_record(record, error))?;
         ids.push(id);
         amounts.push(cents);
     }
 
-    let sql = "insert into payments select * from unnest($1::text[], $2::bigint[]) on conflict do nothing";
+    let sql = "insert into payments select * from unnest($1::text[], $2::bigint[]) on conflict do \
+        nothing";
     client.execute(sql, &[&ids, &amounts]).await.map_err(classify)?;
     Ok(())
 }

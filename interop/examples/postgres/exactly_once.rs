@@ -17,7 +17,8 @@ const DATABASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Result<()> {
     let builder = Consumer::builder(&config.bootstrap).group("payments-exactly-once");
-    let mut consumer = config.apply_settings(builder.auto_offset_reset(OffsetReset::None)).build()?;
+    let mut consumer =
+        config.apply_settings(builder.auto_offset_reset(OffsetReset::None)).build()?;
     consumer.subscribe(["payments"])?;
     let (mut partitions, mut shutdown) = (consumer.into_partitions(), pin!(shutdown));
     loop {
@@ -38,9 +39,14 @@ pub(crate) async fn run(config: &Config, shutdown: impl Future) -> milena::Resul
     }
 }
 
-async fn copy(reader: &mut PartitionReader, control: &GroupControl, url: &str) -> Result<(), HandlerError> {
+async fn copy(
+    reader: &mut PartitionReader,
+    control: &GroupControl,
+    url: &str,
+) -> Result<(), HandlerError> {
     let mut client = timeout(DATABASE_TIMEOUT, connect(url)).await??;
-    let stored = timeout(DATABASE_TIMEOUT, lock_offset(&client, reader.topic_partition())).await??;
+    let stored =
+        timeout(DATABASE_TIMEOUT, lock_offset(&client, reader.topic_partition())).await??;
     control.seek(reader.topic_partition(), stored.map_or(StartAt::Beginning, StartAt::Offset))?;
     while let Some(records) = reader.poll().await? {
         timeout(DATABASE_TIMEOUT, store(&mut client, reader.topic_partition(), &records)).await??;
@@ -59,12 +65,17 @@ async fn store(
     records.retain(|record| record.offset >= stored);
     insert_or_reject(&mut transaction, &records).await?;
     let sql = "update offsets set next_offset = $3 where topic = $1 and partition = $2";
-    transaction.execute(sql, &[&&*of.topic, &of.partition, &stored.max(polled.next_offset)]).await?;
+    transaction
+        .execute(sql, &[&&*of.topic, &of.partition, &stored.max(polled.next_offset)])
+        .await?;
     Ok(transaction.commit().await?)
 }
 
 /// Creates or locks the partition's row until the end of the transaction, and returns its offset.
-async fn lock_offset(client: &Client, of: &TopicPartition) -> Result<Option<i64>, tokio_postgres::Error> {
+async fn lock_offset(
+    client: &Client,
+    of: &TopicPartition,
+) -> Result<Option<i64>, tokio_postgres::Error> {
     let sql = "insert into offsets values ($1, $2) on conflict (topic, partition)
                do update set next_offset = offsets.next_offset returning next_offset";
     client.query_one(sql, &[&&*of.topic, &of.partition]).await?.try_get(0)
@@ -99,7 +110,9 @@ async fn insert_or_reject(
         if let [bad] = part {
             let sql = "insert into dead_letters values ($1, $2, $3, $4, $5, $6)";
             let (topic, key, value) = (&*bad.topic, bad.key.as_deref(), bad.value.as_deref());
-            transaction.execute(sql, &[&topic, &bad.partition, &bad.offset, &key, &value, &error]).await?;
+            transaction
+                .execute(sql, &[&topic, &bad.partition, &bad.offset, &key, &value, &error])
+                .await?;
         } else {
             let (first, second) = part.split_at(part.len() / 2);
             parts.extend([second, first]);

@@ -1,4 +1,5 @@
-//! The two programs of the book's chapter "Write to a database in batches", which copy the topic `payments` to PostgreSQL.
+//! The two programs of the book's chapter "Write to a database in batches", which copy the topic
+//! `payments` to PostgreSQL.
 //!
 //! ```sh
 //! export KAFKA_BOOTSTRAP_SERVERS=localhost:9092 DATABASE_URL=postgres://postgres@localhost/postgres
@@ -6,9 +7,10 @@
 //! cargo run -p milena-interop --example postgres -- sink group.protocol=consumer
 //! ```
 //!
-//! The other program is `exactly-once`, with the tables of `exactly_once.sql`. The arguments after the name are settings of the consumer.
-//! A record's key is the id of a payment, and its value is the amount in cents, as text. The sink answers probes at
-//! `PROBE_ADDRESS`, which is `0.0.0.0:8080` by default.
+//! The other program is `exactly-once`, with the tables of `exactly_once.sql`. The arguments after
+//! the name are settings of the consumer. A record's key is the id of a payment, and its value is
+//! the amount in cents, as text. The sink answers probes at `PROBE_ADDRESS`, which is
+//! `0.0.0.0:8080` by default.
 
 mod config;
 mod database;
@@ -31,7 +33,8 @@ async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let mut arguments = std::env::args().skip(1);
     let program = arguments.next().ok_or(USAGE)?;
-    let variable = |name| std::env::var(name).map_err(|error| format!("cannot read {name}: {error}"));
+    let variable =
+        |name| std::env::var(name).map_err(|error| format!("cannot read {name}: {error}"));
     let mut config = Config {
         bootstrap: variable("KAFKA_BOOTSTRAP_SERVERS")?,
         database_url: variable("DATABASE_URL")?,

@@ -1,4 +1,5 @@
-//! The readiness and liveness probes of the sink. A service that has a web framework adds two routes to that instead.
+//! The readiness and liveness probes of the sink. A service that has a web framework adds two
+//! routes to that instead.
 
 use std::time::Duration;
 

@@ -13,11 +13,16 @@ use crate::config::Config;
 use crate::database::insert;
 use crate::probes::answer_probes;
 
-pub(crate) async fn run(config: Config, probes: TcpListener, shutdown: impl Future) -> Result<(), BoxError> {
+pub(crate) async fn run(
+    config: Config,
+    probes: TcpListener,
+    shutdown: impl Future,
+) -> Result<(), BoxError> {
     let pool = create_pool(&config.database_url)?;
     let producer = Producer::builder(&config.bootstrap).build()?;
     let builder = Consumer::builder(&config.bootstrap).group("payments-sink");
-    let mut consumer = config.apply_settings(builder.auto_offset_reset(OffsetReset::Earliest)).build()?;
+    let mut consumer =
+        config.apply_settings(builder.auto_offset_reset(OffsetReset::Earliest)).build()?;
     consumer.subscribe(["payments"])?;
 
     let sink = consumer
@@ -27,7 +32,8 @@ pub(crate) async fn run(config: Config, probes: TcpListener, shutdown: impl Futu
         .dead_letter(&producer, "payments.dlq");
     tokio::spawn(answer_probes(probes, sink.control()));
 
-    sink.run_until(shutdown, async |batch| Ok(milena::dependency(store(&pool, &batch)).await?)).await?;
+    sink.run_until(shutdown, async |batch| Ok(milena::dependency(store(&pool, &batch)).await?))
+        .await?;
     Ok(())
 }
 

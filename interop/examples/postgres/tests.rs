@@ -59,7 +59,8 @@ impl Fixture {
     }
 
     fn config(&self, group: &str) -> Config {
-        let settings = [("group.id", group), ("auto.commit.interval.ms", "50"), ("fetch.max.wait.ms", "50")];
+        let settings =
+            [("group.id", group), ("auto.commit.interval.ms", "50"), ("fetch.max.wait.ms", "50")];
         Config {
             bootstrap: self.cluster.bootstrap(),
             database_url: self.postgres.url(),
@@ -185,7 +186,8 @@ impl SpawnedSink {
         Ok(response)
     }
 
-    /// Waits until the readiness probe has this code and text. The liveness probe must pass all the time.
+    /// Waits until the readiness probe has this code and text. The liveness probe must pass all the
+    /// time.
     async fn wait_for_readiness(&self, code: u16, text: &str) -> Result<()> {
         let mut ticks = interval(Duration::from_millis(20));
         let wait = async {
@@ -213,7 +215,9 @@ impl SpawnedSink {
 
 #[tokio::test]
 async fn batches_09_sink_tells_bad_records_from_outages_of_postgres() -> Result<()> {
-    let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else { return Ok(()) };
+    let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else {
+        return Ok(());
+    };
     let sink = SpawnedSink::start(fixture.config("g")).await?;
     fixture.produce().await?;
     fixture.wait_for_commits("g").await?;
@@ -224,13 +228,19 @@ async fn batches_09_sink_tells_bad_records_from_outages_of_postgres() -> Result<
     fixture.wait_for_commits("g").await?;
     sink.stop().await?;
 
-    assert_eq!((fixture.payments().await?, fixture.dead_letters().await?), (fixture.good, fixture.bad));
+    assert_eq!(
+        (fixture.payments().await?, fixture.dead_letters().await?),
+        (fixture.good, fixture.bad)
+    );
     Ok(())
 }
 
 #[tokio::test]
-async fn batches_09_sink_keeps_its_records_after_a_migration_has_added_a_required_column() -> Result<()> {
-    let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else { return Ok(()) };
+async fn batches_09_sink_keeps_its_records_after_a_migration_has_added_a_required_column()
+-> Result<()> {
+    let Some(mut fixture) = Fixture::start_or_skip(include_str!("sink.sql")).await? else {
+        return Ok(());
+    };
     let database = fixture.connect().await?;
     let sink = SpawnedSink::start(fixture.config("g")).await?;
     sink.wait_for_readiness(200, "working").await?;
@@ -253,7 +263,8 @@ async fn batches_09_sink_keeps_its_records_after_a_migration_has_added_a_require
 }
 
 #[tokio::test]
-async fn batches_09_sink_stores_a_backlog_although_full_batches_reach_the_statement_timeout() -> Result<()> {
+async fn batches_09_sink_stores_a_backlog_although_full_batches_reach_the_statement_timeout()
+-> Result<()> {
     let tables = format!("{}{SLOW_LARGE_INSERTS}", include_str!("sink.sql"));
     let Some(mut fixture) = Fixture::start_or_skip(&tables).await? else { return Ok(()) };
     fixture.produce_good(0..2_000).await?;
@@ -265,7 +276,10 @@ async fn batches_09_sink_stores_a_backlog_although_full_batches_reach_the_statem
     fixture.wait_for_commits("g").await?;
     sink.stop().await?;
 
-    assert_eq!((fixture.payments().await?, fixture.dead_letters().await?), (fixture.good, Vec::new()));
+    assert_eq!(
+        (fixture.payments().await?, fixture.dead_letters().await?),
+        (fixture.good, Vec::new())
+    );
     Ok(())
 }
 
@@ -291,8 +305,9 @@ async fn batches_10_readers_continue_at_the_offsets_in_postgres_after_an_outage(
     Ok(())
 }
 
-/// Members of two groups both take themselves for the owner of each partition, as a frozen member and its successor do. A lock on the
-/// table holds them back until all have begun to store the same records.
+/// Members of two groups both take themselves for the owner of each partition, as a frozen member
+/// and its successor do. A lock on the table holds them back until all have begun to store the same
+/// records.
 #[tokio::test]
 async fn batches_10_two_owners_of_a_partition_store_each_record_once() -> Result<()> {
     let tables = include_str!("exactly_once.sql");
@@ -305,10 +320,12 @@ async fn batches_10_two_owners_of_a_partition_store_each_record_once() -> Result
 
         blocker.batch_execute("begin; lock table payments").await?;
         fixture.produce().await?;
-        let all_wait = format!("select count(*) >= {} from pg_locks where not granted", 2 * PARTITIONS);
+        let all_wait =
+            format!("select count(*) >= {} from pg_locks where not granted", 2 * PARTITIONS);
         fixture.wait_until(&all_wait).await?;
         blocker.batch_execute("commit").await?;
-        tokio::try_join!(fixture.wait_for_commits("former"), fixture.wait_for_commits("new")).map(drop)
+        tokio::try_join!(fixture.wait_for_commits("former"), fixture.wait_for_commits("new"))
+            .map(drop)
     };
     let both = async |shutdown: &watch::Sender<()>| {
         let run = |config| exactly_once::run(config, shutdown.closed());

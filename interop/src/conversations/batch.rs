@@ -1,4 +1,5 @@
-//! Record batches in conversations. A request describes its batch as a struct, and a response has a summary of its batches.
+//! Record batches in conversations. A request describes its batch as a struct, and a response has a
+//! summary of its batches.
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
@@ -7,7 +8,8 @@ use milena_protocol::records::{
 };
 use serde_json::Value;
 
-/// The fields of a description, in the form of `layouts.jsonl`, so that they get boundary values like all others.
+/// The fields of a description, in the form of `layouts.jsonl`, so that they get boundary values
+/// like all others.
 pub(super) const LAYOUT: &str = r#"["records", [
     ["key", "string", false, [0, 99], 0, null, null],
     ["value_bytes", "int16", false, [0, 99], null, null, 0],
@@ -73,12 +75,14 @@ fn damage_header(bytes: &mut [u8], damage: &str) -> Result<()> {
         }
         _ => bail!("unknown damage `{damage}`"),
     }
-    header.crc = crc32c::crc32c(&[&header.to_bytes()[ATTRIBUTES_AT..], &bytes[BATCH_HEADER_LEN..]].concat());
+    header.crc =
+        crc32c::crc32c(&[&header.to_bytes()[ATTRIBUTES_AT..], &bytes[BATCH_HEADER_LEN..]].concat());
     bytes[..BATCH_HEADER_LEN].copy_from_slice(&header.to_bytes());
     Ok(())
 }
 
-/// Returns the offsets, the attributes, the producer epoch and the sequence number of each whole batch.
+/// Returns the offsets, the attributes, the producer epoch and the sequence number of each whole
+/// batch.
 pub(super) fn describe(records: Bytes) -> Result<String> {
     let mut described = Vec::new();
     for batch in RecordBatches::new(records) {
@@ -87,7 +91,8 @@ pub(super) fn describe(records: Bytes) -> Result<String> {
         let header @ BatchHeader { base_offset, attributes, producer_epoch, base_sequence, .. } =
             batch.header();
         let (last, attributes) = (header.last_offset(), attributes.0);
-        described.push(format!("{base_offset}-{last} {attributes:#x} {producer_epoch}/{base_sequence}"));
+        described
+            .push(format!("{base_offset}-{last} {attributes:#x} {producer_epoch}/{base_sequence}"));
     }
     Ok(described.join(", "))
 }

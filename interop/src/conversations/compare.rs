@@ -10,8 +10,16 @@ use serde_json::Value;
 use super::transcript::{Step, Transcript, read_entries};
 
 /// The fields that name a topic, a partition, a group or another resource.
-const KEYS: [&str; 8] =
-    ["name", "topic", "topic_name", "resource_name", "group_id", "index", "partition", "partition_index"];
+const KEYS: [&str; 8] = [
+    "name",
+    "topic",
+    "topic_name",
+    "resource_name",
+    "group_id",
+    "index",
+    "partition",
+    "partition_index",
+];
 
 /// A response of the embedded cluster that is not Kafka's.
 #[derive(Debug, Clone)]
@@ -50,7 +58,8 @@ impl KnownDifferences {
     pub fn read() -> Result<Self> {
         let mut all = Vec::new();
         for line in read_entries("differences.txt")? {
-            let (word, rest) = line.split_once(' ').with_context(|| format!("invalid line `{line}`"))?;
+            let (word, rest) =
+                line.split_once(' ').with_context(|| format!("invalid line `{line}`"))?;
             match (word, all.last_mut()) {
                 ("difference", _) => {
                     all.push(KnownDifference { name: rest.to_owned(), ..Default::default() });
@@ -64,11 +73,13 @@ impl KnownDifferences {
         Ok(Self(all))
     }
 
-    /// Returns the differences up to the first one in error codes. After that one, the two clusters are in different states.
+    /// Returns the differences up to the first one in error codes. After that one, the two clusters
+    /// are in different states.
     pub fn compare(&self, kafka: &Transcript, milena: &Transcript) -> Vec<Difference> {
         let (steps, mut differences) = (&kafka.conversation.steps, Vec::new());
-        // A waiting JoinGroup or SyncGroup gets its response through a later request, which is then the cause of a difference. So responses
-        // are compared in the order in which the first cluster has given them, and a request comes before those that it has released.
+        // A waiting JoinGroup or SyncGroup gets its response through a later request, which is then
+        // the cause of a difference. So responses are compared in the order in which the first
+        // cluster has given them, and a request comes before those that it has released.
         let answered_at = |step| answered_at(kafka, step).min(answered_at(milena, step));
         let mut order = Vec::from_iter(0..steps.len());
         order.sort_by_key(|&step| (answered_at(step), Reverse(step)));
@@ -78,7 +89,11 @@ impl KnownDifferences {
             let (theirs, ours) = (error_codes(expected, ""), error_codes(response, ""));
             let is_in_error_codes = theirs != ours;
             if is_in_error_codes {
-                kinds.insert(format!("{api}: {} -> {}", names(&theirs - &ours), names(&ours - &theirs)));
+                kinds.insert(format!(
+                    "{api}: {} -> {}",
+                    names(&theirs - &ours),
+                    names(&ours - &theirs)
+                ));
             } else {
                 find_different_fields(expected, response, api, &mut kinds);
             }
@@ -109,7 +124,10 @@ impl KnownDifference {
         let text = |step: &Step| format!("{step}{}", repetitions("", &step.request));
         self.kinds.iter().any(|pattern| pattern.is_match(kind))
             && self.when.iter().all(|pattern| pattern.is_match(&text(step)))
-            && self.after.iter().all(|pattern| sent.iter().any(|step| pattern.is_match(&text(step))))
+            && self
+                .after
+                .iter()
+                .all(|pattern| sent.iter().any(|step| pattern.is_match(&text(step))))
     }
 }
 
@@ -122,15 +140,19 @@ fn answered_at(transcript: &Transcript, step: usize) -> usize {
     step + response["requests_later"].as_u64().unwrap_or(0) as usize
 }
 
-/// Returns ` REPEATS:FIELD` for each list that has two entries for the same thing. No regular expression can find this.
+/// Returns ` REPEATS:FIELD` for each list that has two entries for the same thing. No regular
+/// expression can find this.
 fn repetitions(field: &str, value: &Value) -> String {
     match value {
         Value::Array(items) => {
-            let repeats = matches!(&items[..], [one, other, ..] if identity(one) == identity(other));
+            let repeats =
+                matches!(&items[..], [one, other, ..] if identity(one) == identity(other));
             let own = if repeats { format!(" REPEATS:{field}") } else { String::new() };
             own + &String::from_iter(items.iter().map(|item| repetitions(field, item)))
         }
-        Value::Object(fields) => fields.iter().map(|(name, value)| repetitions(name, value)).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| repetitions(name, value)).collect()
+        }
         _ => String::new(),
     }
 }
@@ -140,17 +162,20 @@ fn identity(entry: &Value) -> Vec<&Value> {
     if !entry.is_object() {
         return vec![entry];
     }
-    let keys = KEYS.iter().chain(&["topic_id", "entity", "entity_type", "resource_type", "member_id"]);
+    let keys =
+        KEYS.iter().chain(&["topic_id", "entity", "entity_type", "resource_type", "member_id"]);
     keys.filter_map(|key| entry.get(key)).collect()
 }
 
-/// Returns the errors of a response, each with its place: the path of its field, and the topic, partition or group that it is for.
+/// Returns the errors of a response, each with its place: the path of its field, and the topic,
+/// partition or group that it is for.
 fn error_codes<'a>(value: &'a Value, place: &str) -> BTreeSet<(String, &'a str)> {
     match value {
         Value::Array(items) => items.iter().flat_map(|item| error_codes(item, place)).collect(),
         Value::Object(fields) => {
-            let keys =
-                Vec::from_iter(KEYS.iter().filter_map(|key| fields.get(*key)).filter(|key| !key.is_null()));
+            let keys = Vec::from_iter(
+                KEYS.iter().filter_map(|key| fields.get(*key)).filter(|key| !key.is_null()),
+            );
             fields
                 .iter()
                 .flat_map(|(name, value)| error_codes(value, &format!("{place}{keys:?}.{name}")))
@@ -188,7 +213,9 @@ fn find_different_fields(one: &Value, other: &Value, path: &str, found: &mut BTr
             if pairs.is_empty() {
                 found.insert(path.to_owned());
             }
-            pairs.into_iter().for_each(|(one, other)| find_different_fields(one, other, path, found));
+            pairs
+                .into_iter()
+                .for_each(|(one, other)| find_different_fields(one, other, path, found));
         }
         _ => _ = found.insert(path.to_owned()),
     }

@@ -24,7 +24,8 @@ pub(super) struct Connection {
 impl Connection {
     /// Connects and logs in. The name of the client is also its client id.
     pub(super) fn open(address: &str, client: &str) -> Result<Self> {
-        let stream = TcpStream::connect(address).with_context(|| format!("cannot connect to {address}"))?;
+        let stream =
+            TcpStream::connect(address).with_context(|| format!("cannot connect to {address}"))?;
         stream.set_nodelay(true)?;
         let mut connection = Self { stream, client: client.to_owned() };
         let user = if client == "u" { "u" } else { "admin" };
@@ -61,7 +62,12 @@ impl Connection {
     }
 
     /// Returns `None` if no response begins within `timeout`.
-    pub(super) fn receive(&mut self, api: ApiKey, version: i16, timeout: Duration) -> Result<Option<Value>> {
+    pub(super) fn receive(
+        &mut self,
+        api: ApiKey,
+        version: i16,
+        timeout: Duration,
+    ) -> Result<Option<Value>> {
         self.stream.set_read_timeout(Some(timeout))?;
         match self.stream.peek(&mut [0]) {
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
@@ -79,7 +85,8 @@ impl Connection {
         self.stream.read_exact(&mut frame)?;
         let mut input = Decoder::new(frame.into());
         decode_response_header(&mut input, api, version)?;
-        let response = Layout::new(api, version).decode(&format!("{}Response", api.name()), &mut input)?;
+        let response =
+            Layout::new(api, version).decode(&format!("{}Response", api.name()), &mut input)?;
         input.expect_empty("response")?;
         Ok(Some(response))
     }

@@ -1,7 +1,8 @@
 //! Converts between JSON and the bytes of any message.
 //!
-//! The test changes and compares fields that it does not know by name, which the typed messages of `milena-protocol` cannot offer.
-//! So `cargo xtask codegen` also writes their fields as a table, `layouts.jsonl`.
+//! The test changes and compares fields that it does not know by name, which the typed messages of
+//! `milena-protocol` cannot offer. So `cargo xtask codegen` also writes their fields as a table,
+//! `layouts.jsonl`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -14,7 +15,8 @@ use serde_json::{Map, Value, json};
 
 use super::batch;
 
-/// The name of a field in the errors of encoder and decoder. The context of the error has the real one.
+/// The name of a field in the errors of encoder and decoder. The context of the error has the real
+/// one.
 const FIELD: &str = "field";
 
 #[derive(Debug, Deserialize)]
@@ -68,7 +70,12 @@ impl Layout {
                     if let Some(field) = self.fields(kind).find(|field| field.name == name) {
                         self.prune(&field.kind, &mut value)?;
                         fields.insert(name, value);
-                    } else if !STRUCTS.get(kind).into_iter().flatten().any(|field| field.name == name) {
+                    } else if !STRUCTS
+                        .get(kind)
+                        .into_iter()
+                        .flatten()
+                        .any(|field| field.name == name)
+                    {
                         bail!("{kind} has no field {name}");
                     }
                 }
@@ -106,7 +113,8 @@ impl Layout {
             _ => {
                 for field in self.plain_fields(kind) {
                     let value = value.get(&field.name).unwrap_or(&field.default);
-                    self.encode_field(field, value, out).with_context(|| format!("{kind}.{}", field.name))?;
+                    self.encode_field(field, value, out)
+                        .with_context(|| format!("{kind}.{}", field.name))?;
                 }
                 if self.is_flexible {
                     out.unsigned_varint(0);
@@ -162,10 +170,17 @@ impl Layout {
             },
             "string" => json!(input.nullable_string(self.is_flexible, FIELD)?),
             "bytes" => {
-                json!(input.nullable_bytes(self.is_flexible, FIELD)?.as_deref().map(String::from_utf8_lossy))
+                json!(
+                    input
+                        .nullable_bytes(self.is_flexible, FIELD)?
+                        .as_deref()
+                        .map(String::from_utf8_lossy)
+                )
             }
             "records" => {
-                json!(batch::describe(input.nullable_bytes(self.is_flexible, FIELD)?.unwrap_or_default())?)
+                json!(batch::describe(
+                    input.nullable_bytes(self.is_flexible, FIELD)?.unwrap_or_default()
+                )?)
             }
             _ => self.decode_struct(kind, input).with_context(|| kind.to_owned())?,
         })
@@ -179,7 +194,8 @@ impl Layout {
         let tagged = if self.is_flexible { input.unsigned_varint(FIELD)? } else { 0 };
         for _ in 0..tagged {
             let (tag, size) = (input.unsigned_varint(FIELD)?, input.unsigned_varint(FIELD)?);
-            let field = self.fields(kind).find(|field| field.tag == Some(tag)).context("unknown tag")?;
+            let field =
+                self.fields(kind).find(|field| field.tag == Some(tag)).context("unknown tag")?;
             let mut content = Decoder::new(input.raw(size as usize, FIELD)?);
             fields.insert(field.name.clone(), self.decode_field(field, &mut content)?);
         }

@@ -1,8 +1,10 @@
-//! The differential test of the broker: the same conversations with a real Kafka and with the embedded cluster.
+//! The differential test of the broker: the same conversations with a real Kafka and with the
+//! embedded cluster.
 //!
-//! A [`Conversation`] is about ten requests, as JSON. [`Stories`] generates it from a seed. A [`Target`] plays it, and returns a
-//! [`Transcript`] in which ids and times are normalised. [`KnownDifferences::compare`] finds the differences between two transcripts.
-//! The data is in `interop/conversations/`, and docs/dev/conversations.md explains how to run and extend the test.
+//! A [`Conversation`] is about ten requests, as JSON. [`Stories`] generates it from a seed. A
+//! [`Target`] plays it, and returns a [`Transcript`] in which ids and times are normalised.
+//! [`KnownDifferences::compare`] finds the differences between two transcripts. The data is in
+//! `interop/conversations/`, and docs/dev/conversations.md explains how to run and extend the test.
 
 mod batch;
 mod compare;

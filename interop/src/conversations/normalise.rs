@@ -1,4 +1,5 @@
-//! Removes from a response what differs between any two clusters: ids, addresses, times, texts for humans, and the order of lists.
+//! Removes from a response what differs between any two clusters: ids, addresses, times, texts for
+//! humans, and the order of lists.
 
 use serde_json::{Map, Value, json};
 
@@ -8,12 +9,14 @@ use super::target::PREFIX_MARK;
 /// Timestamps in requests are earlier than this, so a later one is from a broker's clock.
 const BROKER_TIMES_FROM_MS: i64 = 1_750_000_000_000;
 
-/// Normalises a value of this kind, and leaves out the fields that have their default. `prefix` is that of the conversation's names.
+/// Normalises a value of this kind, and leaves out the fields that have their default. `prefix` is
+/// that of the conversation's names.
 pub(super) fn normalise(layout: Layout, kind: &str, value: &mut Value, prefix: &str) {
     match value {
         Value::Array(items) => {
             items.retain(|item| !is_foreign(item, prefix));
-            // Nearly all conversations create a topic. It is enough to compare its dozens of defaults in DescribeConfigs.
+            // Nearly all conversations create a topic. It is enough to compare its dozens of
+            // defaults in DescribeConfigs.
             items.retain(|item| {
                 !kind.starts_with("CreateTopics")
                     || item["config_source"].as_i64().is_none_or(|source| source == 1)
@@ -26,7 +29,8 @@ pub(super) fn normalise(layout: Layout, kind: &str, value: &mut Value, prefix: &
                 let Some(mut value) = fields.remove(&field.name) else { continue };
                 normalise(layout, &field.kind, &mut value, prefix);
                 mask(&field.name, &mut value);
-                let is_for_humans = field.name.ends_with("error_message") || field.name == "documentation";
+                let is_for_humans =
+                    field.name.ends_with("error_message") || field.name == "documentation";
                 if !is_for_humans && value != field.default {
                     fields.insert(field.name.clone(), value);
                 }
@@ -38,7 +42,8 @@ pub(super) fn normalise(layout: Layout, kind: &str, value: &mut Value, prefix: &
     }
 }
 
-/// Whether an item of a list, such as that of all groups, belongs to another conversation or to the brokers.
+/// Whether an item of a list, such as that of all groups, belongs to another conversation or to the
+/// brokers.
 fn is_foreign(item: &Value, prefix: &str) -> bool {
     let is_listed_shared_group = item["group_id"] == "" && item.get("error_code").is_none();
     let own_fields = item.as_object().into_iter().flat_map(Map::values);
@@ -59,7 +64,10 @@ fn mask(name: &str, value: &mut Value) {
         "host" => ["localhost", "127.0.0.1"].contains(&text),
         // The id that a coordinator gives to a member ends with a UUID.
         "member_id" | "leader" => text.len() >= 22,
-        _ => name.contains("time") && (BROKER_TIMES_FROM_MS..2 * BROKER_TIMES_FROM_MS).contains(&number),
+        _ => {
+            name.contains("time")
+                && (BROKER_TIMES_FROM_MS..2 * BROKER_TIMES_FROM_MS).contains(&number)
+        }
     };
     if is_chosen {
         *value = json!("*");

@@ -1,8 +1,9 @@
 //! Sends a conversation to a cluster.
 //!
-//! Most changes that Kafka applies after its response can be awaited. Some cannot, and neither can the fact that a JoinGroup gets no
-//! response yet. For those, a pause follows each request. A pause that was too short looks like a difference, so callers repeat a
-//! conversation that differs with the longer [`PAUSES`].
+//! Most changes that Kafka applies after its response can be awaited. Some cannot, and neither can
+//! the fact that a JoinGroup gets no response yet. For those, a pause follows each request. A pause
+//! that was too short looks like a difference, so callers repeat a conversation that differs with
+//! the longer [`PAUSES`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -32,7 +33,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Conversations mostly wait, so many run at a time.
 const THREADS: usize = 32;
 
-/// With several brokers, each new topic is much more work. On a busy machine, a long queue at the controller would look like no response.
+/// With several brokers, each new topic is much more work. On a busy machine, a long queue at the
+/// controller would look like no response.
 const THREADS_WITH_REPLICATION: usize = 4;
 
 /// The APIs whose changes a Kafka broker learns from the metadata log.
@@ -57,9 +59,11 @@ const METADATA_APIS: [ApiKey; 11] = [
 pub fn play(target: &Target, conversation: &Conversation, pause: Duration) -> Result<Transcript> {
     let text = Vec::from_iter(conversation.steps.iter().map(Step::to_string)).join("\n");
     let has_empty_group = text.contains(r#""group_id":"""#) || text.contains(r#"[""]"#);
-    let shared = [text.contains("Acls ") || text.contains("u@"), text.contains("Quotas "), has_empty_group];
+    let shared =
+        [text.contains("Acls ") || text.contains("u@"), text.contains("Quotas "), has_empty_group];
     let locks = target.shared_state.iter().zip(shared).filter(|(_, is_used)| *is_used);
-    let _locks = Vec::from_iter(locks.map(|(lock, _)| lock.lock().unwrap_or_else(PoisonError::into_inner)));
+    let _locks =
+        Vec::from_iter(locks.map(|(lock, _)| lock.lock().unwrap_or_else(PoisonError::into_inner)));
 
     let mut player = Player {
         target,
@@ -71,17 +75,24 @@ pub fn play(target: &Target, conversation: &Conversation, pause: Duration) -> Re
         responses: vec![json!({"error_code": "NO_RESPONSE"}); conversation.steps.len()],
     };
     for index in 0..conversation.steps.len() {
-        player.play_step(index, pause).with_context(|| format!("request {} of\n{text}", index + 1))?;
+        player
+            .play_step(index, pause)
+            .with_context(|| format!("request {} of\n{text}", index + 1))?;
     }
     player.clean_up(shared)?;
     Ok(Transcript { conversation: conversation.clone(), responses: player.responses })
 }
 
-/// Plays the conversation of a recorded transcript, and returns the unlisted differences that remain with the longest pauses.
+/// Plays the conversation of a recorded transcript, and returns the unlisted differences that
+/// remain with the longest pauses.
 ///
 /// # Errors
 /// Like [`play`].
-pub fn replay(target: &Target, recorded: &Transcript, known: &KnownDifferences) -> Result<Vec<Difference>> {
+pub fn replay(
+    target: &Target,
+    recorded: &Transcript,
+    known: &KnownDifferences,
+) -> Result<Vec<Difference>> {
     let mut differences = Vec::new();
     for pause in PAUSES {
         differences = known.compare(recorded, &play(target, &recorded.conversation, pause)?);
@@ -93,7 +104,8 @@ pub fn replay(target: &Target, recorded: &Transcript, known: &KnownDifferences) 
     Ok(differences)
 }
 
-/// Calls `work` for as many items at a time as `target` can take, and returns the results in the order of the items.
+/// Calls `work` for as many items at a time as `target` can take, and returns the results in the
+/// order of the items.
 ///
 /// # Errors
 /// The first error of `work`.
@@ -143,7 +155,9 @@ impl Player<'_> {
         connection.send(*api, *version, &self.variables.fill(client, request)?)?;
         let timeout = RESPONSE_TIMEOUT + pause * 20;
         let response = match api {
-            ApiKey::JoinGroup | ApiKey::SyncGroup => connection.receive(*api, *version, pause * 4)?,
+            ApiKey::JoinGroup | ApiKey::SyncGroup => {
+                connection.receive(*api, *version, pause * 4)?
+            }
             // Without acknowledgements, the only answer is whether the connection stays open.
             ApiKey::Produce if request["acks"] == 0 => {
                 connection.send(ApiKey::ApiVersions, 0, &json!({}))?;
@@ -181,7 +195,12 @@ impl Player<'_> {
         let step = &self.steps[index];
         self.variables.learn(step, &response)?;
         let kind = format!("{}Response", step.api.name());
-        normalise(Layout::new(step.api, step.version), &kind, &mut response, &self.variables.prefix);
+        normalise(
+            Layout::new(step.api, step.version),
+            &kind,
+            &mut response,
+            &self.variables.prefix,
+        );
         self.responses[index] = response;
         Ok(())
     }
@@ -224,7 +243,10 @@ impl Player<'_> {
         self.own[broker].call(api, version, &self.variables.fill("test", request)?)
     }
 
-    fn clean_up(&mut self, shared @ [has_acls, has_quotas, has_empty_group]: [bool; 3]) -> Result<()> {
+    fn clean_up(
+        &mut self,
+        shared @ [has_acls, has_quotas, has_empty_group]: [bool; 3],
+    ) -> Result<()> {
         self.call(
             0,
             ApiKey::DeleteTopics,
@@ -254,10 +276,12 @@ impl Player<'_> {
         let described = self.call(0, ApiKey::DescribeClientQuotas, 1, &json!({}))?;
         for entry in described["entries"].as_array().into_iter().flatten() {
             let entity = entry["entity"].to_string();
-            let is_marker = entity.contains(PREFIX_MARK) && !entity.contains(&self.variables.prefix);
+            let is_marker =
+                entity.contains(PREFIX_MARK) && !entity.contains(&self.variables.prefix);
             if !is_marker {
                 let values = entry["values"].as_array().into_iter().flatten();
-                let ops: Value = values.map(|value| json!({"key": value["key"], "remove": true})).collect();
+                let ops: Value =
+                    values.map(|value| json!({"key": value["key"], "remove": true})).collect();
                 self.call(
                     0,
                     ApiKey::AlterClientQuotas,

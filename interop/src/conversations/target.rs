@@ -22,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct Target {
     /// The first one is that of broker 1.
     pub(super) addresses: Vec<String>,
-    /// A conversation that changes all ACLs, all quotas or the group with the empty id holds the lock for that.
+    /// A conversation that changes all ACLs, all quotas or the group with the empty id holds the
+    /// lock for that.
     pub(super) shared_state: [Mutex<()>; 3],
     kafka: Option<RealKafka>,
     _milena: Option<EmbeddedCluster>,
@@ -57,7 +58,8 @@ impl Target {
         Self::warmed_up(&milena.bootstrap(), None, Some(milena))
     }
 
-    /// Creates the internal topics, so that the first conversation gets the same answers as later ones.
+    /// Creates the internal topics, so that the first conversation gets the same answers as later
+    /// ones.
     fn warmed_up(
         bootstrap: &str,
         kafka: Option<RealKafka>,
@@ -68,8 +70,7 @@ impl Target {
         let mut connections = target.connect_to_all()?;
         for connection in &mut connections {
             for key_type in 0..3 {
-                let request =
-                    json!({"key_type": key_type, "coordinator_keys": ["group:AAAAAAAAAAAAAAAAAAAAAg:0"]});
+                let request = json!({"key_type": key_type, "coordinator_keys": ["group:AAAAAAAAAAAAAAAAAAAAAg:0"]});
                 wait_until(|| {
                     Ok(
                         connection.call(ApiKey::FindCoordinator, 6, &request)?["coordinators"][0]["error_code"]
@@ -78,11 +79,19 @@ impl Target {
                 })?;
             }
             let request = json!({"transactional_id": null});
-            wait_until(|| Ok(connection.call(ApiKey::InitProducerId, 0, &request)?["error_code"] == "NONE"))?;
+            wait_until(|| {
+                Ok(connection.call(ApiKey::InitProducerId, 0, &request)?["error_code"] == "NONE")
+            })?;
         }
-        // A new Kafka cluster sets this itself. Otherwise each list of a topic's settings would differ in the source of this one.
-        let default = json!({"resource_type": 4, "configs": [{"name": "min.insync.replicas", "value": "1"}]});
-        connections[0].call(ApiKey::IncrementalAlterConfigs, 1, &json!({"resources": [default]}))?;
+        // A new Kafka cluster sets this itself. Otherwise each list of a topic's settings would
+        // differ in the source of this one.
+        let default =
+            json!({"resource_type": 4, "configs": [{"name": "min.insync.replicas", "value": "1"}]});
+        connections[0].call(
+            ApiKey::IncrementalAlterConfigs,
+            1,
+            &json!({"resources": [default]}),
+        )?;
         target.wait_for_metadata(&mut connections)?;
         Ok(target)
     }
@@ -91,10 +100,12 @@ impl Target {
         self.addresses.iter().map(|address| Connection::open(address, "test")).collect()
     }
 
-    /// Waits until all brokers have applied all changes that the controller has confirmed. The embedded cluster needs no such wait.
+    /// Waits until all brokers have applied all changes that the controller has confirmed. The
+    /// embedded cluster needs no such wait.
     ///
-    /// A Kafka broker applies the metadata log in order, so we append a marker, a quota for a client that does not exist, and wait until
-    /// we can read it. That takes two markers, because a broker shows a change before all of its parts have reacted to it.
+    /// A Kafka broker applies the metadata log in order, so we append a marker, a quota for a
+    /// client that does not exist, and wait until we can read it. That takes two markers, because a
+    /// broker shows a change before all of its parts have reacted to it.
     pub(super) fn wait_for_metadata(&self, connections: &mut [Connection]) -> Result<()> {
         if self.kafka.is_none() {
             return Ok(());
@@ -111,7 +122,8 @@ impl Target {
             )?;
             for connection in &mut *connections {
                 wait_until(|| {
-                    Ok(connection.call(ApiKey::DescribeClientQuotas, 1, &describe)?["entries"][0].is_null()
+                    Ok(connection.call(ApiKey::DescribeClientQuotas, 1, &describe)?["entries"][0]
+                        .is_null()
                         == remove)
                 })?;
             }
@@ -136,7 +148,10 @@ pub(super) fn unique_prefix() -> String {
 pub(super) fn wait_until(mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
     let started_at = Instant::now();
     while !condition()? {
-        ensure!(started_at.elapsed() < TIMEOUT, "the cluster has not applied a change within {TIMEOUT:?}");
+        ensure!(
+            started_at.elapsed() < TIMEOUT,
+            "the cluster has not applied a change within {TIMEOUT:?}"
+        );
         thread::sleep(POLL_INTERVAL);
     }
     Ok(())

@@ -6,8 +6,8 @@
 //! < {"error_code":"UNKNOWN_MEMBER_ID"}
 //! ```
 //!
-//! The first line has the family and the number of brokers. Each request has its client, its destination, its API and its version.
-//! Fields that have their default are left out.
+//! The first line has the family and the number of brokers. Each request has its client, its
+//! destination, its API and its version. Fields that have their default are left out.
 
 use std::fmt;
 use std::path::Path;
@@ -19,9 +19,11 @@ use serde_json::Value;
 /// One request of a conversation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
-    /// Each client has its own connections and variables. The client `u` needs ACLs, and all others are super users.
+    /// Each client has its own connections and variables. The client `u` needs ACLs, and all others
+    /// are super users.
     pub(super) client: String,
-    /// The id of a broker, or `group`, `not-group`, `txn` or `not-txn` for a coordinator or for another broker.
+    /// The id of a broker, or `group`, `not-group`, `txn` or `not-txn` for a coordinator or for
+    /// another broker.
     pub(super) destination: String,
     pub(super) api: ApiKey,
     pub(super) version: i16,
@@ -49,7 +51,8 @@ pub struct Transcript {
 }
 
 impl Transcript {
-    /// Reads transcripts that were printed one after the other. Lines that start with `#` are comments.
+    /// Reads transcripts that were printed one after the other. Lines that start with `#` are
+    /// comments.
     ///
     /// # Errors
     /// A line is invalid.
@@ -64,8 +67,11 @@ impl Transcript {
     fn parse_line(line: &str, all: &mut Vec<Self>) -> Result<()> {
         match (&Vec::from_iter(line.splitn(6, [' ', '@']))[..], all.last_mut()) {
             (&["conversation", family, brokers], _) => {
-                let conversation =
-                    Conversation { family: family.to_owned(), brokers: brokers.parse()?, steps: Vec::new() };
+                let conversation = Conversation {
+                    family: family.to_owned(),
+                    brokers: brokers.parse()?,
+                    steps: Vec::new(),
+                };
                 all.push(Self { conversation, responses: Vec::new() });
             }
             (&[">", client, destination, api, version, request], Some(last)) => {
@@ -102,7 +108,11 @@ impl fmt::Display for Transcript {
 }
 
 pub(super) fn parse_api(name: &str) -> Result<ApiKey> {
-    ApiKey::ALL.iter().copied().find(|api| api.name() == name).with_context(|| format!("unknown API {name}"))
+    ApiKey::ALL
+        .iter()
+        .copied()
+        .find(|api| api.name() == name)
+        .with_context(|| format!("unknown API {name}"))
 }
 
 /// Reads a file of `interop/conversations/`.
@@ -114,8 +124,13 @@ pub fn read_data(name: &str) -> Result<String> {
     std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
 }
 
-/// Returns the entries of a data file without its comments. An indented line continues the entry before it.
+/// Returns the entries of a data file without its comments. An indented line continues the entry
+/// before it.
 pub(super) fn read_entries(name: &str) -> Result<Vec<String>> {
     let text = read_data(name)?.replace("\n    ", " ");
-    Ok(text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect())
+    Ok(text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(str::to_owned)
+        .collect())
 }

@@ -1,7 +1,8 @@
 //! [`Variables`]: the ids and epochs that later requests take from earlier responses.
 //!
-//! `"$generation"` is a variable of the client that sends the request, `"$b.member"` one of the client `b`, and `"$generation+1"` or
-//! `"$generation+-1"` is a near miss. Each cluster fills in its own values.
+//! `"$generation"` is a variable of the client that sends the request, `"$b.member"` one of the
+//! client `b`, and `"$generation+1"` or `"$generation+-1"` is a near miss. Each cluster fills in
+//! its own values.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +26,16 @@ const SOURCES: [(ApiKey, &str, &str); 13] = [
     (ApiKey::EndTxn, "/producer_id", "producer_id"),
     (ApiKey::EndTxn, "/producer_epoch", "producer_epoch"),
     (ApiKey::Fetch, "/session_id", "session"),
-    (ApiKey::ShareFetch, "/responses/0/partitions/0/acquired_records/0/first_offset", "first_acquired"),
-    (ApiKey::ShareFetch, "/responses/0/partitions/0/acquired_records/0/last_offset", "last_acquired"),
+    (
+        ApiKey::ShareFetch,
+        "/responses/0/partitions/0/acquired_records/0/first_offset",
+        "first_acquired",
+    ),
+    (
+        ApiKey::ShareFetch,
+        "/responses/0/partitions/0/acquired_records/0/last_offset",
+        "last_acquired",
+    ),
 ];
 
 /// An id that no topic has.
@@ -63,7 +72,9 @@ impl Variables {
 
     fn get(&self, client: &str, variable: &str) -> Result<Value> {
         if let Some((variable, addend)) = variable.rsplit_once('+') {
-            return Ok(json!(self.get(client, variable)?.as_i64().unwrap_or(0) + addend.parse::<i64>()?));
+            return Ok(json!(
+                self.get(client, variable)?.as_i64().unwrap_or(0) + addend.parse::<i64>()?
+            ));
         }
         let (client, name) = variable.split_once('.').unwrap_or((client, variable));
         if let Some(value) = self.values.get(&format!("{client}.{name}")) {
@@ -74,7 +85,8 @@ impl Variables {
             "topic_id" => self.topic_id.clone(),
             "name" => json!(format!("member-{client}")),
             "long" => json!(self.prefix.clone() + &"x".repeat(5_000)),
-            // Version 0 of the consumer protocol, with one topic and empty user data. The assignment has partition 0.
+            // Version 0 of the consumer protocol, with one topic and empty user data. The
+            // assignment has partition 0.
             "subscription" => {
                 json!(format!("\0\0\0\0\0\x01\0{}{topic}\0\0\0\0", char::from(topic.len() as u8)))
             }
@@ -93,7 +105,11 @@ impl Variables {
     }
 
     /// Takes the values from a response, as a client would.
-    pub(super) fn learn(&mut self, Step { client, api, request, .. }: &Step, response: &Value) -> Result<()> {
+    pub(super) fn learn(
+        &mut self,
+        Step { client, api, request, .. }: &Step,
+        response: &Value,
+    ) -> Result<()> {
         if !matches!(response["error_code"].as_str(), None | Some("NONE" | "MEMBER_ID_REQUIRED")) {
             return Ok(());
         }
@@ -107,12 +123,15 @@ impl Variables {
         if response.get("producer_epoch").is_some() {
             set("sequence", json!(0));
         }
-        if let Some(sequence) = request["topic_data"][0]["partition_data"][0]["records"]["sequence"].as_i64()
+        if let Some(sequence) =
+            request["topic_data"][0]["partition_data"][0]["records"]["sequence"].as_i64()
             && response["responses"][0]["partition_responses"][0]["error_code"] == "NONE"
         {
             set("sequence", json!((sequence + batch::RECORDS) % (1 << 31)));
         }
-        if let Some(epoch) = request["session_epoch"].as_i64().or(request["share_session_epoch"].as_i64()) {
+        if let Some(epoch) =
+            request["session_epoch"].as_i64().or(request["share_session_epoch"].as_i64())
+        {
             set("session_epoch", json!(epoch + 1));
         }
         if matches!(api, ApiKey::CreateTopics | ApiKey::Metadata) {

@@ -13,14 +13,17 @@ use super::network::{CHUNK_BYTES, Direction, Route, sleep_until};
 use super::traffic::Exchange;
 use super::{ProxyState, lock};
 
-/// The most chunks of responses that are on their way to a client. With full chunks, this is a window of 512 MiB.
+/// The most chunks of responses that are on their way to a client. With full chunks, this is a
+/// window of 512 MiB.
 const WINDOW_CHUNKS: usize = 4_096;
 
-/// A connection has three threads. One passes the requests on. One reads the responses as soon as the broker sends them, and the third
-/// writes each chunk of them when it is due, so that the delay of the link does not limit its bandwidth.
+/// A connection has three threads. One passes the requests on. One reads the responses as soon as
+/// the broker sends them, and the third writes each chunk of them when it is due, so that the delay
+/// of the link does not limit its bandwidth.
 ///
-/// When the client closes its side, the requests that it has sent still reach the broker, which matters with acks=0. The connection
-/// then ends when the broker has handled them and closes its side too.
+/// When the client closes its side, the requests that it has sent still reach the broker, which
+/// matters with acks=0. The connection then ends when the broker has handled them and closes its
+/// side too.
 pub(super) struct ProxiedConnection {
     proxy: Arc<ProxyState>,
     client: TcpStream,
@@ -59,7 +62,9 @@ impl ProxiedConnection {
             Err(_) => _ = this.broker.shutdown(Shutdown::Write),
         });
         let this = Arc::clone(&connection);
-        thread::spawn(move || this.read_responses(&unanswered_requests, &read_chunks, &spare_buffers));
+        thread::spawn(move || {
+            this.read_responses(&unanswered_requests, &read_chunks, &spare_buffers)
+        });
         let this = Arc::clone(&connection);
         thread::spawn(move || {
             if this.write_responses(&delayed_chunks, &written_buffers).is_err() {
@@ -79,7 +84,8 @@ impl ProxiedConnection {
         _ = self.broker.shutdown(Shutdown::Both);
     }
 
-    /// Returns `Ok` at a request that is too large, and an error when a side has closed the connection.
+    /// Returns `Ok` at a request that is too large, and an error when a side has closed the
+    /// connection.
     fn pass_requests(&self, sent_requests: &Sender<Exchange>) -> io::Result<()> {
         let (network, mut buffer) = (&self.proxy.network, vec![0; CHUNK_BYTES]);
         loop {
@@ -91,7 +97,8 @@ impl ProxiedConnection {
             }
             let (api_key, correlation_id) =
                 (i16::from_be_bytes([api[0], api[1]]), i32::from_be_bytes(correlation_id));
-            _ = sent_requests.send(lock(&self.proxy.traffic).record_request(api_key, correlation_id));
+            _ = sent_requests
+                .send(lock(&self.proxy.traffic).record_request(api_key, correlation_id));
             let (mut frame, mut rest) = (head.as_flattened().chain(&self.client), 4 + size);
             while rest > 0 {
                 let chunk = &mut buffer[..rest.min(network.chunk_bytes(Direction::ToBroker))];
@@ -113,14 +120,17 @@ impl ProxiedConnection {
         loop {
             let head @ [size, correlation_id] = read_words(&self.broker)?;
             let size = 4 + u32::from_be_bytes(size) as usize;
-            // Responses come in the order of the requests, but a Produce request with acks=0 gets none.
+            // Responses come in the order of the requests, but a Produce request with acks=0 gets
+            // none.
             let exchange = unanswered_requests
                 .try_iter()
                 .find(|exchange| exchange.correlation_id == i32::from_be_bytes(correlation_id))
                 .ok_or_else(|| io::Error::other("a response without a request"))?;
-            // The last chunk has all addresses of a response. For most responses it is the only one. But a Fetch response can have tens of
-            // megabytes, which must not wait for each other, and it names brokers only after its records (KIP-951).
-            let last_length = if exchange.is_for(ApiKey::Fetch) { size.min(CHUNK_BYTES) } else { size };
+            // The last chunk has all addresses of a response. For most responses it is the only
+            // one. But a Fetch response can have tens of megabytes, which must not wait for each
+            // other, and it names brokers only after its records (KIP-951).
+            let last_length =
+                if exchange.is_for(ApiKey::Fetch) { size.min(CHUNK_BYTES) } else { size };
             let (mut frame, mut rest) = (head.as_flattened().chain(&self.broker), size);
             while rest > 0 {
                 let is_last = rest == last_length;
@@ -132,8 +142,12 @@ impl ProxiedConnection {
                     self.proxy.address_map.replace_all(&mut buffer[..length]);
                 }
                 let due_at = Instant::now() + self.proxy.network.link().round_trip;
-                let chunk =
-                    DelayedChunk { buffer, length, due_at, completes: is_last.then_some((exchange, size)) };
+                let chunk = DelayedChunk {
+                    buffer,
+                    length,
+                    due_at,
+                    completes: is_last.then_some((exchange, size)),
+                };
                 read_chunks.send(chunk).map_err(io::Error::other)?;
                 rest -= length;
             }
@@ -152,9 +166,11 @@ impl ProxiedConnection {
             let mut rest = &buffer[..length];
             while !rest.is_empty() {
                 let piece;
-                (piece, rest) = rest.split_at(rest.len().min(network.chunk_bytes(Direction::ToClient)));
+                (piece, rest) =
+                    rest.split_at(rest.len().min(network.chunk_bytes(Direction::ToClient)));
                 network.carry(&self.route, Direction::ToClient, piece.len())?;
-                // This comes before the write, because the client may send its next request at once.
+                // This comes before the write, because the client may send its next request at
+                // once.
                 if rest.is_empty()
                     && let Some((exchange, size)) = completes
                 {
@@ -174,16 +190,19 @@ fn read_words<const COUNT: usize>(mut socket: &TcpStream) -> io::Result<[[u8; 4]
     Ok(words)
 }
 
-/// The address of each broker and that of the proxy for it, as all responses encode them: the host, and then the port in 32 bits.
+/// The address of each broker and that of the proxy for it, as all responses encode them: the host,
+/// and then the port in 32 bits.
 ///
-/// The responses are searched instead of decoded, which works for all APIs and versions. So no record may contain these bytes.
+/// The responses are searched instead of decoded, which works for all APIs and versions. So no
+/// record may contain these bytes.
 #[derive(Default)]
 pub(super) struct AddressMap(Vec<(Vec<u8>, Vec<u8>)>);
 
 impl AddressMap {
     /// Both hosts must have the same length.
     pub(super) fn add(&mut self, broker: (&str, u16), proxy: (&str, u16)) {
-        let encode = |(host, port): (&str, u16)| [host.as_bytes(), &i32::from(port).to_be_bytes()].concat();
+        let encode =
+            |(host, port): (&str, u16)| [host.as_bytes(), &i32::from(port).to_be_bytes()].concat();
         self.0.push((encode(broker), encode(proxy)));
     }
 

@@ -1,10 +1,12 @@
 //! [`Proxy`]: the network between one client and the brokers, for the hard worlds and for the benchmarks.
 //!
-//! The proxy has a port for each broker, and puts its own addresses into the responses that name a broker. So no client goes around it,
-//! and any number of proxies can share a cluster. It reads the frames of Kafka's protocol, so it only works without TLS.
+//! The proxy has a port for each broker, and puts its own addresses into the responses that name a
+//! broker. So no client goes around it, and any number of proxies can share a cluster. It reads the
+//! frames of Kafka's protocol, so it only works without TLS.
 //!
-//! A [`Link`] describes the network, and can change at any time. `connection.rs` moves the bytes of one connection, and asks the shared
-//! `Network` when they may pass. It uses threads, because tokio's timers would add up to a millisecond to each delay.
+//! A [`Link`] describes the network, and can change at any time. `connection.rs` moves the bytes of
+//! one connection, and asks the shared `Network` when they may pass. It uses threads, because
+//! tokio's timers would add up to a millisecond to each delay.
 
 mod connection;
 mod network;
@@ -35,12 +37,15 @@ const ETHERNET_SEGMENT_BYTES: u32 = 1_448;
 pub struct ListenOptions<'a> {
     /// With several brokers, the port must be 0, so that the system chooses one for each.
     pub address: SocketAddr,
-    /// The name that clients are told. It must be as long as the brokers' host, because it replaces that host within their responses.
+    /// The name that clients are told. It must be as long as the brokers' host, because it replaces
+    /// that host within their responses.
     pub host: &'a str,
-    /// Gives the proxy's sockets a receive buffer of 32 KiB. The bytes for a narrow link then wait in the client's socket, as they do in
-    /// a real network. The large buffers of loopback would hide them from the client.
+    /// Gives the proxy's sockets a receive buffer of 32 KiB. The bytes for a narrow link then wait
+    /// in the client's socket, as they do in a real network. The large buffers of loopback would
+    /// hide them from the client.
     pub has_small_buffer: bool,
-    /// Limits TCP's segments to those of Ethernet. Linux sizes the client's send buffer by the segments, so that buffer gets smaller too.
+    /// Limits TCP's segments to those of Ethernet. Linux sizes the client's send buffer by the
+    /// segments, so that buffer gets smaller too.
     pub has_small_segments: bool,
 }
 
@@ -55,7 +60,8 @@ impl Default for ListenOptions<'_> {
     }
 }
 
-/// A proxy in front of all brokers of a cluster. Dropping it closes its listeners and its connections.
+/// A proxy in front of all brokers of a cluster. Dropping it closes its listeners and its
+/// connections.
 pub struct Proxy {
     host: String,
     addresses: Vec<SocketAddr>,
@@ -77,15 +83,18 @@ struct ProxyState {
 }
 
 impl Proxy {
-    /// Starts a proxy for the brokers in `bootstrap`, which must list each of them as it advertises itself, with an IP address.
+    /// Starts a proxy for the brokers in `bootstrap`, which must list each of them as it advertises
+    /// itself, with an IP address.
     ///
     /// # Errors
     /// If an address or the host is invalid, or the proxy cannot listen.
     pub fn start(bootstrap: &str, link: Link, options: ListenOptions<'_>) -> Result<Self> {
         let ListenOptions { host, .. } = options;
-        let (mut listeners, mut addresses, mut address_map) = (Vec::new(), Vec::new(), AddressMap::default());
+        let (mut listeners, mut addresses, mut address_map) =
+            (Vec::new(), Vec::new(), AddressMap::default());
         for broker in bootstrap.split(',') {
-            let broker: SocketAddr = broker.parse().with_context(|| format!("`{broker}` is not IP:PORT"))?;
+            let broker: SocketAddr =
+                broker.parse().with_context(|| format!("`{broker}` is not IP:PORT"))?;
             let broker_host = broker.ip().to_string();
             ensure!(host.len() == broker_host.len(), "`{host}` must be as long as `{broker_host}`");
             let listener =
@@ -95,10 +104,15 @@ impl Proxy {
             addresses.push(address);
             listeners.push((listener, broker));
         }
-        let shared =
-            Arc::new(ProxyState { network: Network::new(link), address_map, traffic: Mutex::default() });
-        let connections =
-            Arc::new(OpenConnections { all: Mutex::default(), is_proxy_dropped: AtomicBool::new(false) });
+        let shared = Arc::new(ProxyState {
+            network: Network::new(link),
+            address_map,
+            traffic: Mutex::default(),
+        });
+        let connections = Arc::new(OpenConnections {
+            all: Mutex::default(),
+            is_proxy_dropped: AtomicBool::new(false),
+        });
         for (index, (listener, broker)) in listeners.into_iter().enumerate() {
             let (shared, connections) = (Arc::clone(&shared), Arc::clone(&connections));
             thread::spawn(move || accept(&listener, broker, index == 0, &shared, &connections));
@@ -109,7 +123,8 @@ impl Proxy {
     /// Returns the bootstrap list for clients.
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        let addresses = self.addresses.iter().map(|address| format!("{}:{}", self.host, address.port()));
+        let addresses =
+            self.addresses.iter().map(|address| format!("{}:{}", self.host, address.port()));
         addresses.collect::<Vec<_>>().join(",")
     }
 
@@ -130,7 +145,8 @@ impl Proxy {
         connections.iter().filter_map(Weak::upgrade).for_each(|connection| connection.close());
     }
 
-    /// Whether a connection is open, or still has requests for a broker after its client has closed it.
+    /// Whether a connection is open, or still has requests for a broker after its client has closed
+    /// it.
     #[must_use]
     pub fn has_connections(&self) -> bool {
         lock(&self.connections.all).iter().any(|connection| connection.strong_count() > 0)
@@ -188,7 +204,8 @@ fn accept(
             continue;
         }
         // If the broker is down, the client sees a connection that is closed at once.
-        let Ok(connection) = ProxiedConnection::start(shared, client, broker, is_first_broker) else {
+        let Ok(connection) = ProxiedConnection::start(shared, client, broker, is_first_broker)
+        else {
             continue;
         };
         let mut all = lock(&connections.all);

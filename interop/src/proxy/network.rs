@@ -11,19 +11,23 @@ use super::lock;
 pub(super) const CHUNK_BYTES: usize = 128 << 10;
 /// A narrow link carries smaller chunks, so that its bytes arrive evenly.
 const CHUNKS_PER_SECOND: u32 = 25;
-/// A narrow link makes up for a thread that wakes this late, but saves no bandwidth from a longer pause.
+/// A narrow link makes up for a thread that wakes this late, but saves no bandwidth from a longer
+/// pause.
 const MAX_CATCH_UP: Duration = Duration::from_millis(20);
 
-/// The properties of the network. All connections of a proxy share its bandwidth. The default is a perfect link.
+/// The properties of the network. All connections of a proxy share its bandwidth. The default is a
+/// perfect link.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Link {
     /// Bytes per second to the brokers.
     pub uplink: Option<u32>,
     /// Bytes per second to the client.
     pub downlink: Option<u32>,
-    /// The bandwidth is unlimited until the link has carried these bytes, in both directions together.
+    /// The bandwidth is unlimited until the link has carried these bytes, in both directions
+    /// together.
     pub fast_bytes: usize,
-    /// The responses take all of this time, and the requests none. A client cannot tell that from two halves.
+    /// The responses take all of this time, and the requests none. A client cannot tell that from
+    /// two halves.
     pub round_trip: Duration,
     /// A larger request closes its connection.
     pub max_request_bytes: Option<usize>,
@@ -34,7 +38,8 @@ pub struct Link {
 /// A fault of a [`Link`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outage {
-    /// No connection moves bytes. They arrive after the outage, also if the client has closed the connection meanwhile.
+    /// No connection moves bytes. They arrive after the outage, also if the client has closed the
+    /// connection meanwhile.
     Silent,
     /// The same, only for the connections that were open when the outage began.
     OldConnectionsSilent,
@@ -56,7 +61,8 @@ pub(super) enum Direction {
 pub(super) struct Route {
     opened_at: Instant,
     is_to_first_broker: bool,
-    /// Only changes under the lock of the network, so that a thread that waits for the end of an outage cannot miss it.
+    /// Only changes under the lock of the network, so that a thread that waits for the end of an
+    /// outage cannot miss it.
     is_closed: AtomicBool,
 }
 
@@ -109,11 +115,20 @@ impl Network {
         }
     }
 
-    /// Waits for the end of an outage, and then for the time that the link needs for these bytes. Fails if the route is closed.
-    pub(super) fn carry(&self, route: &Route, direction: Direction, bytes: usize) -> io::Result<()> {
-        let must_wait = |state: &mut LinkState| !route.is_closed() && state.is_silent(route, direction);
-        let mut state =
-            self.changed.wait_while(lock(&self.state), must_wait).unwrap_or_else(PoisonError::into_inner);
+    /// Waits for the end of an outage, and then for the time that the link needs for these bytes.
+    /// Fails if the route is closed.
+    pub(super) fn carry(
+        &self,
+        route: &Route,
+        direction: Direction,
+        bytes: usize,
+    ) -> io::Result<()> {
+        let must_wait =
+            |state: &mut LinkState| !route.is_closed() && state.is_silent(route, direction);
+        let mut state = self
+            .changed
+            .wait_while(lock(&self.state), must_wait)
+            .unwrap_or_else(PoisonError::into_inner);
         if route.is_closed() {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
@@ -155,7 +170,8 @@ impl LinkState {
         }
     }
 
-    /// Queues the bytes behind those of all other connections, and returns when the link has sent them.
+    /// Queues the bytes behind those of all other connections, and returns when the link has sent
+    /// them.
     fn reserve(&mut self, direction: Direction, bytes: usize, now: Instant) -> Instant {
         let bandwidth = self.bandwidth(direction);
         self.carried_bytes += bytes;
@@ -164,7 +180,8 @@ impl LinkState {
             Direction::ToBroker => &mut self.uplink_free_at,
             Direction::ToClient => &mut self.downlink_free_at,
         };
-        *free_at = (*free_at).max(now - MAX_CATCH_UP) + Duration::from_secs(bytes as u64) / bandwidth;
+        *free_at =
+            (*free_at).max(now - MAX_CATCH_UP) + Duration::from_secs(bytes as u64) / bandwidth;
         *free_at
     }
 }
@@ -181,12 +198,16 @@ mod tests {
     #[test]
     fn bandwidth_applies_after_the_fast_bytes_and_idle_time_is_lost() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let mut state = LinkState::new(Link { uplink: Some(500), fast_bytes: 500, ..Link::default() }, start);
+        let mut state =
+            LinkState::new(Link { uplink: Some(500), fast_bytes: 500, ..Link::default() }, start);
         assert_eq!(state.reserve(ToBroker, 500, start), start);
         assert_eq!(state.reserve(ToBroker, 500, start), start + second);
         assert_eq!(state.reserve(ToBroker, 500, start), start + 2 * second);
         assert_eq!(state.reserve(ToClient, 500, start), start);
-        assert_eq!(state.reserve(ToBroker, 500, start + 9 * second), start + 10 * second - MAX_CATCH_UP);
+        assert_eq!(
+            state.reserve(ToBroker, 500, start + 9 * second),
+            start + 10 * second - MAX_CATCH_UP
+        );
     }
 
     #[test]
@@ -194,8 +215,12 @@ mod tests {
         let changed_at = Instant::now();
         let old = Route { opened_at: changed_at - Duration::from_millis(1), ..Route::new(false) };
         let new_to_first = Route { opened_at: changed_at, ..Route::new(true) };
-        let cases =
-            [(&old, ToBroker), (&old, ToClient), (&new_to_first, ToBroker), (&new_to_first, ToClient)];
+        let cases = [
+            (&old, ToBroker),
+            (&old, ToClient),
+            (&new_to_first, ToBroker),
+            (&new_to_first, ToClient),
+        ];
         for (outage, expected) in [
             (Outage::Silent, [true, true, true, true]),
             (Outage::OldConnectionsSilent, [true, true, false, false]),
@@ -203,7 +228,8 @@ mod tests {
             (Outage::ResponsesSilent, [false, true, false, true]),
             (Outage::Refused, [false, false, false, false]),
         ] {
-            let state = LinkState::new(Link { outage: Some(outage), ..Link::default() }, changed_at);
+            let state =
+                LinkState::new(Link { outage: Some(outage), ..Link::default() }, changed_at);
             assert_eq!(
                 cases.map(|(route, direction)| state.is_silent(route, direction)),
                 expected,

@@ -18,7 +18,8 @@ struct Setup {
 impl Setup {
     fn new(link: Link) -> Self {
         let brokers = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let bootstrap = brokers.each_ref().map(|broker| broker.local_addr().unwrap().to_string()).join(",");
+        let bootstrap =
+            brokers.each_ref().map(|broker| broker.local_addr().unwrap().to_string()).join(",");
         Self { proxy: Proxy::start(&bootstrap, link, ListenOptions::default()).unwrap(), brokers }
     }
 
@@ -28,7 +29,8 @@ impl Setup {
         client
     }
 
-    /// Returns the client's and the first broker's end of a connection that the proxy has in its list.
+    /// Returns the client's and the first broker's end of a connection that the proxy has in its
+    /// list.
     fn connect(&self) -> (TcpStream, TcpStream) {
         let (client, (broker, _)) = (self.connect_client(), self.brokers[0].accept().unwrap());
         broker.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -81,12 +83,14 @@ fn read_until_closed(mut socket: &TcpStream) -> Vec<u8> {
 fn responses_of_any_size_name_the_proxy_instead_of_each_broker() {
     let setup = Setup::new(Link::default());
     let (client, broker) = setup.connect();
-    let encode =
-        |address: &SocketAddr| [&b"127.0.0.1"[..], &i32::from(address.port()).to_be_bytes()].concat();
+    let encode = |address: &SocketAddr| {
+        [&b"127.0.0.1"[..], &i32::from(address.port()).to_be_bytes()].concat()
+    };
     let of_brokers: Vec<u8> =
         setup.brokers.iter().flat_map(|one| encode(&one.local_addr().unwrap())).collect();
     let of_proxy: Vec<u8> = setup.proxy.addresses.iter().flat_map(encode).collect();
-    // With the third size, an address would lie across two chunks if they were counted from the start of the response.
+    // With the third size, an address would lie across two chunks if they were counted from the
+    // start of the response.
     for size in [0, 5_000, CHUNK_BYTES - 12, 3 * CHUNK_BYTES] {
         let filler = vec![7; size];
         for api in [ApiKey::Metadata, ApiKey::Fetch] {
@@ -110,7 +114,11 @@ fn responses_are_delayed_and_only_waiting_for_one_is_a_round_trip() {
     pass(&client, &broker, &request(ApiKey::Metadata, 1, b""));
     pass(&broker, &client, &response(1, b""));
     // The Produce request has acks=0, so the next response is that of the Fetch request.
-    pass(&client, &broker, &[request(ApiKey::Produce, 2, b""), request(ApiKey::Fetch, 3, b"")].concat());
+    pass(
+        &client,
+        &broker,
+        &[request(ApiKey::Produce, 2, b""), request(ApiKey::Fetch, 3, b"")].concat(),
+    );
     pass(&broker, &client, &response(3, &[0; 2_000]));
     let traffic = setup.proxy.traffic();
     let record = traffic.first_record.unwrap();

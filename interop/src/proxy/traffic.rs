@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use milena_protocol::ApiKey;
 
-/// A Fetch response that is larger than this has a record. The records of the benchmarks behind a proxy have 1 kB.
+/// A Fetch response that is larger than this has a record. The records of the benchmarks behind a
+/// proxy have 1 kB.
 const RECORD_BYTES: usize = 1_000;
 
 /// What a proxy has seen.
@@ -20,7 +21,8 @@ pub struct Traffic {
     pub last_ack: Option<Arrival>,
     /// The first Fetch response with a record.
     pub first_record: Option<Arrival>,
-    /// The longest chain of requests so far, of which each was sent after the response to the one before.
+    /// The longest chain of requests so far, of which each was sent after the response to the one
+    /// before.
     round_trips: u32,
 }
 

@@ -10,9 +10,10 @@ fn assert_recorded_answers(brokers: usize) -> Result<()> {
     recorded.retain(|transcript| transcript.conversation.brokers == brokers);
     assert!(!recorded.is_empty());
     let (cluster, known) = (Target::milena(brokers)?, KnownDifferences::read()?);
-    let differences = in_parallel(&cluster, &recorded, |transcript| replay(&cluster, transcript, &known))?;
-    let reports =
-        Vec::from_iter(recorded.iter().zip(&differences).filter_map(|(transcript, differences)| {
+    let differences =
+        in_parallel(&cluster, &recorded, |transcript| replay(&cluster, transcript, &known))?;
+    let reports = Vec::from_iter(recorded.iter().zip(&differences).filter_map(
+        |(transcript, differences)| {
             let first = differences.first()?;
             Some(format!(
                 "{transcript}{}, in our response {}: {}\n",
@@ -20,7 +21,8 @@ fn assert_recorded_answers(brokers: usize) -> Result<()> {
                 first.step + 1,
                 first.response
             ))
-        }));
+        },
+    ));
     assert!(reports.is_empty(), "{}", reports.join("\n"));
     Ok(())
 }
@@ -45,9 +47,13 @@ fn a_replay_finds_another_error_code_and_another_field() {
 "#;
     let transcript = Transcript::parse_all(invented).unwrap().remove(0);
     let differences =
-        replay(&Target::milena(1).unwrap(), &transcript, &KnownDifferences::read().unwrap()).unwrap();
+        replay(&Target::milena(1).unwrap(), &transcript, &KnownDifferences::read().unwrap())
+            .unwrap();
     let kinds = Vec::from_iter(differences.iter().map(|difference| difference.kind.as_str()));
-    assert_eq!(kinds, ["CreateTopics.topics.num_partitions", "Heartbeat: NONE -> UNKNOWN_MEMBER_ID"]);
+    assert_eq!(
+        kinds,
+        ["CreateTopics.topics.num_partitions", "Heartbeat: NONE -> UNKNOWN_MEMBER_ID"]
+    );
 }
 
 #[test]

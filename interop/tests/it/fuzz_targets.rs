@@ -1,4 +1,5 @@
-//! Compiles the targets of `fuzz/` without libFuzzer, and runs them on their seeds. `fuzz/` itself needs a C++ compiler.
+//! Compiles the targets of `fuzz/` without libFuzzer, and runs them on their seeds. `fuzz/` itself
+//! needs a C++ compiler.
 
 use std::fs;
 use std::path::Path;
@@ -63,7 +64,8 @@ fn all_targets_without_c_code_are_listed() -> Result<()> {
     let names = manifest
         .lines()
         .filter_map(|line| line.strip_prefix("path = \"fuzz_targets/")?.strip_suffix(".rs\""));
-    let missing: Vec<_> = names.filter(|name| TARGETS.iter().all(|(listed, _)| listed != name)).collect();
+    let missing: Vec<_> =
+        names.filter(|name| TARGETS.iter().all(|(listed, _)| listed != name)).collect();
     assert_eq!(missing, ["zstd_against_c"]);
     Ok(())
 }

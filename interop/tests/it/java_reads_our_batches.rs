@@ -42,8 +42,8 @@ fn java_reads_batches_of_all_codecs() -> Result<()> {
     Ok(())
 }
 
-/// Appends a record, and its expected line in the output of Java to `wanted`. The records have null values, empty values and repeated
-/// headers.
+/// Appends a record, and its expected line in the output of Java to `wanted`. The records have null
+/// values, empty values and repeated headers.
 fn append(builder: &mut BatchBuilder, wanted: &mut String, codec: &str, number: u32) {
     let text = format!("record {number}");
     let timestamp = 1_700_000_000_000 + i64::from(number % 7);

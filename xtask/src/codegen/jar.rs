@@ -31,7 +31,8 @@ impl Jar {
             ensure!(status.success(), "mvn could not download {artifact} {version}");
         }
         let file = File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
-        let archive = ZipArchive::new(file).with_context(|| format!("cannot read {}", path.display()))?;
+        let archive =
+            ZipArchive::new(file).with_context(|| format!("cannot read {}", path.display()))?;
         Ok(Self { archive: RefCell::new(archive) })
     }
 
@@ -39,16 +40,21 @@ impl Jar {
     pub(super) fn schema(&self, name: &str) -> anyhow::Result<Schema> {
         let mut archive = self.archive.borrow_mut();
         let entry = archive.by_name(&format!("{FOLDER}{name}.json"));
-        let text = std::io::read_to_string(entry.with_context(|| format!("cannot find the schema {name}"))?)?;
+        let text = std::io::read_to_string(
+            entry.with_context(|| format!("cannot find the schema {name}"))?,
+        )?;
         Schema::parse(&text).with_context(|| format!("cannot parse the schema {name}"))
     }
 
     /// All schemas.
     pub(super) fn schemas(&self) -> anyhow::Result<Vec<Schema>> {
         let mut schemas = Vec::new();
-        let files: Vec<_> = self.archive.borrow().file_names().map(|name| name.map(String::from)).collect();
+        let files: Vec<_> =
+            self.archive.borrow().file_names().map(|name| name.map(String::from)).collect();
         for file in files {
-            if let Some(name) = file?.strip_prefix(FOLDER).and_then(|name| name.strip_suffix(".json")) {
+            if let Some(name) =
+                file?.strip_prefix(FOLDER).and_then(|name| name.strip_suffix(".json"))
+            {
                 schemas.push(self.schema(name)?);
             }
         }

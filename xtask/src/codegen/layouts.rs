@@ -9,8 +9,9 @@ use super::model::{Default, Field, Kind, Message, Role};
 /// Returns one line of JSON for each struct: its name and its fields.
 pub(super) fn table(messages: &[Message]) -> anyhow::Result<String> {
     let mut out = String::new();
-    for message in
-        messages.iter().filter(|message| matches!(message.role, Role::Request(_) | Role::Response(_)))
+    for message in messages
+        .iter()
+        .filter(|message| matches!(message.role, Role::Request(_) | Role::Response(_)))
     {
         for item in &message.structs {
             let fields: anyhow::Result<Vec<_>> =

@@ -1,6 +1,7 @@
 //! Generates the messages of the protocol crate from the schemas in Kafka's jars.
 //!
-//! It takes only facts from them: names, types, versions, tags, nullability and defaults. To add an API, add its name to [`APIS`].
+//! It takes only facts from them: names, types, versions, tags, nullability and defaults. To add an
+//! API, add its name to [`APIS`].
 
 mod emit;
 mod jar;
@@ -106,18 +107,27 @@ const APIS: &[&str] = &[
     "WriteTxnMarkers",
 ];
 /// APIs whose schemas are empty in [`KAFKA`]. They come from [`KAFKA_WITH_ZOOKEEPER`].
-const APIS_WITH_ZOOKEEPER: &[&str] = &["ControlledShutdown", "LeaderAndIsr", "StopReplica", "UpdateMetadata"];
-/// The requests of a controller to brokers. They get an additional tagged field with a sequence number, which other implementations ignore
-/// (KIP-482). A request that is repeated on a new connection can arrive before the original one, and Kafka's schemas have no field for
-/// their order.
-const CONTROL_REQUESTS: &[&str] = &["LeaderAndIsrRequest", "StopReplicaRequest", "UpdateMetadataRequest"];
-/// The tag of the additional field. Kafka's tags start at 0, and Kafka will not add tags to these requests.
+const APIS_WITH_ZOOKEEPER: &[&str] =
+    &["ControlledShutdown", "LeaderAndIsr", "StopReplica", "UpdateMetadata"];
+/// The requests of a controller to brokers. They get an additional tagged field with a sequence
+/// number, which other implementations ignore (KIP-482). A request that is repeated on a new
+/// connection can arrive before the original one, and Kafka's schemas have no field for their
+/// order.
+const CONTROL_REQUESTS: &[&str] =
+    &["LeaderAndIsrRequest", "StopReplicaRequest", "UpdateMetadataRequest"];
+/// The tag of the additional field. Kafka's tags start at 0, and Kafka will not add tags to these
+/// requests.
 const CONTROL_SEQUENCE_TAG: u32 = 1000;
 /// Schemas that do not belong to an API.
-const DATA: &[&str] =
-    &["ConsumerProtocolAssignment", "ConsumerProtocolSubscription", "RequestHeader", "ResponseHeader"];
+const DATA: &[&str] = &[
+    "ConsumerProtocolAssignment",
+    "ConsumerProtocolSubscription",
+    "RequestHeader",
+    "ResponseHeader",
+];
 
-/// The records of internal topics whose key and value are generated, by the jar that has their schemas.
+/// The records of internal topics whose key and value are generated, by the jar that has their
+/// schemas.
 const COORDINATOR_RECORDS: &[(&str, &[&str])] = &[
     ("kafka-group-coordinator", GROUP_RECORDS),
     ("kafka-share-coordinator", &["ShareSnapshot", "ShareUpdate"]),
@@ -155,7 +165,8 @@ pub(crate) struct Args {
 
 /// Generates the code, or compares it with the committed code.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("xtask is not in a repository")?;
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("xtask is not in a repository")?;
     let work = root.join("target/codegen");
     let new = Jar::fetch("kafka-clients", KAFKA, &work)?;
     let old = Jar::fetch("kafka-clients", KAFKA_WITH_ZOOKEEPER, &work)?;
@@ -248,7 +259,8 @@ fn write(root: &Path, files: &BTreeMap<String, String>) -> anyhow::Result<()> {
         std::fs::create_dir_all(path.parent().context("the file has no folder")?)?;
         // Do not write unchanged files, so that they are not compiled again.
         if std::fs::read_to_string(&path).ok().as_ref() != Some(text) {
-            std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
+            std::fs::write(&path, text)
+                .with_context(|| format!("cannot write {}", path.display()))?;
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The content of a schema: structs in the required order. All ranges are limited to the valid versions.
+//! The content of a schema: structs in the required order. All ranges are limited to the valid
+//! versions.
 
 use std::collections::BTreeMap;
 
@@ -109,7 +110,8 @@ impl Message {
     pub(super) fn new(schema: &Schema) -> anyhow::Result<Self> {
         let versions = Versions::parse(&schema.valid_versions)?;
         ensure!(!versions.is_empty(), "{} has no valid version", schema.name);
-        let flexible = Versions::parse_optional(schema.flexible_versions.as_ref())?.intersect(versions);
+        let flexible =
+            Versions::parse_optional(schema.flexible_versions.as_ref())?.intersect(versions);
         ensure!(
             flexible.is_empty() || flexible.max == versions.max,
             "{}: the last versions must be flexible",
@@ -153,7 +155,12 @@ impl Message {
             Kind::Bytes => 4,
             Kind::Struct(name) => {
                 let mut size = usize::from(self.flexible.contains(version));
-                let fields = &self.structs.iter().find(|s| s.name == *name).context("unknown struct")?.fields;
+                let fields = &self
+                    .structs
+                    .iter()
+                    .find(|s| s.name == *name)
+                    .context("unknown struct")?
+                    .fields;
                 for field in fields.iter().filter(|field| field.plain.contains(version)) {
                     let compact = flexible && !field.never_compact;
                     size += match (&field.kind, field.is_array) {
@@ -180,7 +187,8 @@ fn collect(
     structs.push(Struct { name: name.to_owned(), versions, fields: Vec::new() });
     let mut own = Vec::new();
     for schema in fields {
-        let field = Field::new(schema, versions).with_context(|| format!("{name}.{}", schema.name))?;
+        let field =
+            Field::new(schema, versions).with_context(|| format!("{name}.{}", schema.name))?;
         if field.versions.is_empty() {
             continue;
         }
@@ -196,7 +204,8 @@ fn collect(
 impl Field {
     fn new(schema: &schema::Field, parent: Versions) -> anyhow::Result<Self> {
         let versions = Versions::parse(&schema.versions)?.intersect(parent);
-        let nullable = Versions::parse_optional(schema.nullable_versions.as_ref())?.intersect(versions);
+        let nullable =
+            Versions::parse_optional(schema.nullable_versions.as_ref())?.intersect(versions);
         let tagged = Versions::parse_optional(schema.tagged_versions.as_ref())?.intersect(versions);
         ensure!(
             tagged.is_empty() || tagged.max == versions.max,
@@ -327,7 +336,8 @@ pub(super) fn snake_case(name: &str) -> String {
     snake
 }
 
-/// The number of structs with each name, in all messages. The structs in records are only available in their modules.
+/// The number of structs with each name, in all messages. The structs in records are only available
+/// in their modules.
 pub(super) fn name_counts(messages: &[Message]) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     let messages = messages.iter().filter(|message| !message.role.is_of_record());

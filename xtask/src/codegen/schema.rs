@@ -53,7 +53,8 @@ pub(super) struct Field {
 
 impl Schema {
     pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
-        let json: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+        let json: Vec<&str> =
+            text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let mut schema: Self = serde_json::from_str(&json.join("\n"))?;
         // A tagged field can leave out its versions.
         for field in schema.fields.iter_mut().filter(|field| field.versions.is_empty()) {

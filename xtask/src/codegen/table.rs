@@ -8,8 +8,8 @@ use super::jar::Jar;
 use super::model::{Field, Kind, Message, Role, name_counts};
 use super::schema::{Schema, Versions};
 
-pub(super) const NOTICE: &str =
-    "// Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.\n\n";
+pub(super) const NOTICE: &str = "// Written by `cargo xtask codegen` from the message schemas of \
+    Apache Kafka; do not edit.\n\n";
 
 /// An API of Kafka. Its messages may not be generated.
 pub(super) struct Api {
@@ -65,20 +65,19 @@ pub(super) fn api_key(apis: &[Api]) -> String {
             if flexible.is_empty() { "None".to_owned() } else { format!("Some({})", flexible.min) };
         let _ = writeln!(
             facts,
-            "Self::{name} => ApiFacts {{ name: {name:?}, valid: {range}, latest_unstable: {latest_unstable}, flexible: {flexible} }},"
+            "Self::{name} => ApiFacts {{ name: {name:?}, valid: {range}, latest_unstable: \
+             {latest_unstable}, flexible: {flexible} }},"
         );
     }
     format!(
-        "{NOTICE}use crate::api_key::ApiFacts;\nuse crate::message::VersionRange;\n\n\
-        /// The kinds of request that Kafka has, with their number on the wire.\n\
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]\n#[repr(i16)]\n#[non_exhaustive]\n\
-        pub enum ApiKey {{ {variants} }}\n\n\
-        impl ApiKey {{\n\
-        /// All of them, in the order of their numbers.\n\
-        pub const ALL: &[Self] = &[{all}];\n\n\
-        /// The API of this number, if Kafka has it.\n\
-        pub const fn from_i16(key: i16) -> Option<Self> {{ Some(match key {{ {from} _ => return None }}) }}\n\n\
-        pub(crate) const fn facts(self) -> ApiFacts {{ match self {{ {facts} }} }}\n}}\n"
+        "{NOTICE}use crate::api_key::ApiFacts;\nuse crate::message::VersionRange;\n\n/// The \
+         kinds of request that Kafka has, with their number on the wire.\n#[derive(Debug, Clone, \
+         Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]\n#[repr(i16)]\n#[non_exhaustive]\npub enum \
+         ApiKey {{ {variants} }}\n\nimpl ApiKey {{\n/// All of them, in the order of their \
+         numbers.\npub const ALL: &[Self] = &[{all}];\n\n/// The API of this number, if Kafka has \
+         it.\npub const fn from_i16(key: i16) -> Option<Self> {{ Some(match key {{ {from} _ => \
+         return None }}) }}\n\npub(crate) const fn facts(self) -> ApiFacts {{ match self {{ \
+         {facts} }} }}\n}}\n"
     )
 }
 
@@ -96,24 +95,32 @@ pub(super) fn module(messages: &[Message]) -> String {
             message.name, message.versions, message.module
         );
         let is_unique = |name: &str| !message.role.is_of_record() && counts[name] == 1;
-        let unique = message.structs.iter().filter(|s| s.name == message.name || is_unique(&s.name));
+        let unique =
+            message.structs.iter().filter(|s| s.name == message.name || is_unique(&s.name));
         let unique: Vec<&str> = unique.map(|s| s.name.as_str()).collect();
         let _ = writeln!(names, "pub use {}::{{{}}};", message.module, unique.join(", "));
         let _ = writeln!(all, "({} {})", message.module, message.name);
         if matches!(message.role, Role::Request(_)) {
-            let _ = writeln!(requests, "({} {})", message.name.trim_end_matches("Request"), message.name);
+            let _ = writeln!(
+                requests,
+                "({} {})",
+                message.name.trim_end_matches("Request"),
+                message.name
+            );
         }
     }
     format!(
-        "{NOTICE}mod responses;\n{modules}\n{names}\n\
-        /// Calls the macro `$callback` with a list of `(module Type)`, one for each message.\n\
-        #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_message {{ ($callback:ident) => {{ $callback! {{ {all} }} }}; }}\n\n\
-        /// Calls the macro `$callback` with a list of `(ApiKey Type)`, one for each request.\n\
-        #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_request {{ ($callback:ident) => {{ $callback! {{ {requests} }} }}; }}\n"
+        "{NOTICE}mod responses;\n{modules}\n{names}\n/// Calls the macro `$callback` with a list \
+         of `(module Type)`, one for each message.\n#[doc(hidden)]\n#[macro_export]\nmacro_rules! \
+         for_each_message {{ ($callback:ident) => {{ $callback! {{ {all} }} }}; }}\n\n/// Calls \
+         the macro `$callback` with a list of `(ApiKey Type)`, one for each request.\n\
+         #[doc(hidden)]\n#[macro_export]\nmacro_rules! for_each_request {{ ($callback:ident) => \
+         {{ $callback! {{ {requests} }} }}; }}\n"
     )
 }
 
-/// `responses.rs`: where each response has its throttle time, its error message and its error codes.
+/// `responses.rs`: where each response has its throttle time, its error message and its error
+/// codes.
 pub(super) fn responses(messages: &[Message]) -> String {
     let mut rows = String::new();
     for message in messages.iter().filter(|message| matches!(message.role, Role::Response(_))) {
@@ -122,15 +129,18 @@ pub(super) fn responses(messages: &[Message]) -> String {
         if let Some(path) = find(&|field| field.snake == "throttle_time_ms").first() {
             let _ = write!(rows, "throttle: {path}; ");
         }
-        // The broker sets the message in all versions, on the whole response or on the entries of its list.
+        // The broker sets the message in all versions, on the whole response or on the entries of
+        // its list.
         let can_be_set = |field: &Field| field.ignorable || field.versions == message.versions;
         let texts = find(&|field| field.snake == "error_message" && can_be_set(field));
         let depth = |path: &&String| path.matches('.').count();
         if let Some(path) = texts.iter().filter(|path| depth(path) <= 1).min_by_key(depth) {
             let _ = write!(rows, "message: {path}; ");
         }
-        // Like in Kafka, the result of an acknowledgement does not count as an error of its ShareFetch.
-        let codes = find(&|field| field.kind == Kind::ErrorCode && field.snake != "acknowledge_error_code");
+        // Like in Kafka, the result of an acknowledgement does not count as an error of its
+        // ShareFetch.
+        let codes =
+            find(&|field| field.kind == Kind::ErrorCode && field.snake != "acknowledge_error_code");
         let _ = writeln!(rows, "codes: {}; }}", codes.join(", "));
     }
     format!("{NOTICE}use crate::response::responses;\n\nresponses! {{\n{rows}}}\n")
@@ -142,7 +152,9 @@ fn paths(message: &Message, of: &str, is_wanted: &dyn Fn(&Field) -> bool) -> Vec
     for field in message.structs.iter().filter(|one| one.name == of).flat_map(|one| &one.fields) {
         if let Kind::Struct(inner) = &field.kind {
             found.extend(
-                paths(message, inner, is_wanted).iter().map(|path| format!("{}.{path}", field.snake)),
+                paths(message, inner, is_wanted)
+                    .iter()
+                    .map(|path| format!("{}.{path}", field.snake)),
             );
         } else if is_wanted(field) {
             found.push(field.snake.clone());

@@ -1,4 +1,5 @@
-//! Writes ZIP and tar files. Their entries have a fixed time, so the same input always gives the same package.
+//! Writes ZIP and tar files. Their entries have a fixed time, so the same input always gives the
+//! same package.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +22,9 @@ pub(super) type Files = BTreeMap<String, Vec<u8>>;
 
 pub(super) fn read_folder(folder: &Path) -> Result<Files> {
     let mut files = Files::new();
-    for entry in fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))? {
+    for entry in
+        fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?
+    {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
         if path.is_file() {
@@ -38,8 +41,12 @@ pub(super) fn below(folder: &str, files: Files) -> Files {
 }
 
 impl Builder {
-    pub(super) fn zip(&self, files: impl IntoIterator<Item = (String, Vec<u8>)>) -> Result<Vec<u8>> {
-        let method = if self.is_debug { CompressionMethod::Stored } else { CompressionMethod::Deflated };
+    pub(super) fn zip(
+        &self,
+        files: impl IntoIterator<Item = (String, Vec<u8>)>,
+    ) -> Result<Vec<u8>> {
+        let method =
+            if self.is_debug { CompressionMethod::Stored } else { CompressionMethod::Deflated };
         // pip ignores the mode of a file that does not come from Unix.
         let options = SimpleFileOptions::default()
             .system(System::Unix)

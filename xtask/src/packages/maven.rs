@@ -1,4 +1,5 @@
-//! The Maven repository for the JVM: `milena-kafka-spring` depends on `milena-kafka`, which depends on the command of each platform.
+//! The Maven repository for the JVM: `milena-kafka-spring` depends on `milena-kafka`, which depends
+//! on the command of each platform.
 
 use std::path::{Path, PathBuf};
 
@@ -98,7 +99,8 @@ fn write_libraries(builder: &Builder) -> Result<()> {
     };
     core.write(builder)?;
 
-    // The classes with Spring's names are kept where no class loader looks for them. `BrokerReplacement` loads them.
+    // The classes with Spring's names are kept where no class loader looks for them.
+    // `BrokerReplacement` loads them.
     let hide = |path: String| match path.strip_prefix("org/springframework/kafka/test/") {
         Some(file) => format!("milena/kafka/spring/{file}.bin"),
         None => path,
@@ -138,13 +140,16 @@ impl Artifact<'_> {
         ]);
         let module = id.replace('-', ".");
         let manifest = format!(
-            "Manifest-Version: 1.0\nImplementation-Version: {VERSION}\nAutomatic-Module-Name: {module}\n"
+            "Manifest-Version: 1.0\nImplementation-Version: {VERSION}\nAutomatic-Module-Name: \
+             {module}\n"
         );
         // Maven Central demands all three jars, even from an artifact without code.
-        for (suffix, content) in [("", self.classes), ("-sources", self.sources), ("-javadoc", self.javadoc)]
+        for (suffix, content) in
+            [("", self.classes), ("-sources", self.sources), ("-javadoc", self.javadoc)]
         {
             // `JarInputStream` finds the manifest only if it comes first.
-            let mut entries = vec![("META-INF/MANIFEST.MF".to_owned(), manifest.clone().into_bytes())];
+            let mut entries =
+                vec![("META-INF/MANIFEST.MF".to_owned(), manifest.clone().into_bytes())];
             entries.extend(below("META-INF", self.licenses.clone()));
             entries.extend(content);
             files.insert(format!("{VERSION}/{id}-{VERSION}{suffix}.jar"), builder.zip(entries)?);
@@ -158,11 +163,14 @@ impl Artifact<'_> {
         Ok(())
     }
 
-    /// JUnit, Spring and Kafka's client are no dependencies: the user's project chooses their versions.
+    /// JUnit, Spring and Kafka's client are no dependencies: the user's project chooses their
+    /// versions.
     fn pom(&self) -> String {
         let Self { id, description, .. } = self;
         let coordinates = |id: &str| {
-            format!("<groupId>{GROUP}</groupId><artifactId>{id}</artifactId><version>{VERSION}</version>")
+            format!(
+                "<groupId>{GROUP}</groupId><artifactId>{id}</artifactId><version>{VERSION}</version>"
+            )
         };
         let own_coordinates = coordinates(id);
         let dependencies: String = self

@@ -1,11 +1,13 @@
 //! `cargo xtask packages`: wraps the command `milena` in packages for Python, the JVM and Node.
 //!
-//! A user runs it without arguments, and needs only cargo and the tools of their own language. `release/run` passes a command that it has
-//! built for another platform, so nothing here runs the command.
+//! A user runs it without arguments, and needs only cargo and the tools of their own language.
+//! `release/run` passes a command that it has built for another platform, so nothing here runs the
+//! command.
 //!
-//! The JVM and Node get one package with the code, and one with the command for each platform. The former depends on exactly those
-//! platforms whose packages are in the output folder. So the folder is always complete in itself, and installing from it never makes a
-//! registry resolve one of our names. A release collects all platforms in one folder, and then builds once more.
+//! The JVM and Node get one package with the code, and one with the command for each platform. The
+//! former depends on exactly those platforms whose packages are in the output folder. So the folder
+//! is always complete in itself, and installing from it never makes a registry resolve one of our
+//! names. A release collects all platforms in one folder, and then builds once more.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
@@ -34,7 +36,8 @@ const SUMMARY: &str = "A Kafka cluster for each test, with faults, and without D
 pub(crate) struct Args {
     /// Build only these packages [default: all whose tools are installed]
     kinds: Vec<Kind>,
-    /// Build the command without optimisation, and leave out compression and Javadoc. That is quicker, but the brokers are slower
+    /// Build the command without optimisation, and leave out compression and Javadoc. That is
+    /// quicker, but the brokers are slower
     #[arg(long)]
     debug: bool,
     /// Wrap this command instead of building one
@@ -102,7 +105,8 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let kinds = if args.kinds.is_empty() { Kind::value_variants() } else { &args.kinds };
     let (mut instructions, mut has_failed) = (String::new(), false);
     for &kind in kinds {
-        // An outdated JDK must not keep a Python user from the wheel, so the other packages are still built.
+        // An outdated JDK must not keep a Python user from the wheel, so the other packages are
+        // still built.
         let text = match kind.check_tools().map(|()| builder.build(kind)) {
             Ok(Ok(how_to_install)) => how_to_install,
             Ok(Err(error)) => {
@@ -113,7 +117,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         };
         instructions += &format!("\n## {}\n\n{text}\n", kind.language());
     }
-    println!("\nThe packages are in {}. To use them in your project:\n{instructions}", builder.out.display());
+    println!(
+        "\nThe packages are in {}. To use them in your project:\n{instructions}",
+        builder.out.display()
+    );
     ensure!(!has_failed, "not all packages could be built");
     Ok(())
 }
@@ -124,7 +131,12 @@ impl Builder {
         let platform = Platform::of(args.target.as_deref())?;
         let path = args.binary.clone().map_or_else(|| build_command(&root, args.debug), Ok)?;
         let binary = read(&path)?;
-        ensure!(platform.can_run(&binary), "{} is not a program for {}", path.display(), platform.name());
+        ensure!(
+            platform.can_run(&binary),
+            "{} is not a program for {}",
+            path.display(),
+            platform.name()
+        );
         let mut licenses = Files::new();
         for name in ["LICENSE-APACHE", "LICENSE-MIT"] {
             licenses.insert(name.to_owned(), read(&root.join(name))?);
@@ -133,8 +145,10 @@ impl Builder {
         if let Some(path) = &args.third_party_licenses {
             command_licenses.insert("LICENSE-THIRD-PARTY".to_owned(), read(path)?);
         }
-        let target_dir = env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-        let out = std::path::absolute(args.out.clone().unwrap_or_else(|| target_dir.join("packages")))?;
+        let target_dir =
+            env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
+        let out =
+            std::path::absolute(args.out.clone().unwrap_or_else(|| target_dir.join("packages")))?;
         Ok(Self {
             sources: root.join("packages"),
             out,
@@ -167,7 +181,14 @@ impl Builder {
 /// Builds the command with its default features, which need no C compiler, and returns its path.
 fn build_command(root: &Path, is_debug: bool) -> Result<PathBuf> {
     let output = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-        .args(["build", "--locked", "--package", "milena-cli", "--message-format", "json-render-diagnostics"])
+        .args([
+            "build",
+            "--locked",
+            "--package",
+            "milena-cli",
+            "--message-format",
+            "json-render-diagnostics",
+        ])
         .args(["--profile", if is_debug { "dev" } else { "release" }])
         .current_dir(root)
         .stderr(Stdio::inherit())
@@ -175,7 +196,8 @@ fn build_command(root: &Path, is_debug: bool) -> Result<PathBuf> {
         .context("cannot run cargo")?;
     ensure!(output.status.success(), "cargo could not build the command");
     let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
-    let executable = messages.flatten().find_map(|message| message["executable"].as_str().map(PathBuf::from));
+    let executable =
+        messages.flatten().find_map(|message| message["executable"].as_str().map(PathBuf::from));
     executable.context("cargo has not named the command that it has built")
 }
 
@@ -183,14 +205,23 @@ fn build_command(root: &Path, is_debug: bool) -> Result<PathBuf> {
 fn find_tool(name: &str) -> Result<PathBuf> {
     let file = if cfg!(windows) { format!("{name}.cmd") } else { name.to_owned() };
     let folders = env::var_os("PATH").unwrap_or_default();
-    let found = env::split_paths(&folders).map(|folder| folder.join(&file)).find(|path| path.is_file());
+    let found =
+        env::split_paths(&folders).map(|folder| folder.join(&file)).find(|path| path.is_file());
     found.with_context(|| format!("{name} is not installed"))
 }
 
 fn run_tool(name: &str, arguments: &[&str], folder: &Path) -> Result<()> {
-    let status =
-        Command::new(find_tool(name)?).args(arguments).current_dir(folder).stdout(io::stderr()).status()?;
-    ensure!(status.success(), "`{name} {}` has failed in {}", arguments.join(" "), folder.display());
+    let status = Command::new(find_tool(name)?)
+        .args(arguments)
+        .current_dir(folder)
+        .stdout(io::stderr())
+        .status()?;
+    ensure!(
+        status.success(),
+        "`{name} {}` has failed in {}",
+        arguments.join(" "),
+        folder.display()
+    );
     Ok(())
 }
 

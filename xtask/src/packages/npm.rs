@@ -1,4 +1,5 @@
-//! The packages for Node. Like esbuild, the main one has an optional dependency for each platform, of which npm installs the one that fits.
+//! The packages for Node. Like esbuild, the main one has an optional dependency for each platform,
+//! of which npm installs the one that fits.
 
 use std::path::PathBuf;
 
@@ -42,21 +43,31 @@ fn main_package(builder: &Builder) -> Result<PathBuf> {
         "--prefer-offline",
     ];
     run_tool("npm", &install, &source)?;
-    run_tool("npm", &["exec", "--no", "--", "tsc", "--outDir", &work.path().to_string_lossy()], &source)?;
+    run_tool(
+        "npm",
+        &["exec", "--no", "--", "tsc", "--outDir", &work.path().to_string_lossy()],
+        &source,
+    )?;
     let mut files = below("dist", read_folder(work.path())?);
     files.extend(builder.licenses.clone());
     files.insert("README.md".into(), read(&source.join("README.md"))?);
 
     let commands = PLATFORM_NAMES.map(|platform| format!("milena-kafka-{platform}"));
     let present = commands.into_iter().filter(|name| path_of(builder, name).exists());
-    let mut manifest: Map<String, Value> = serde_json::from_slice(&read(&source.join("package.json"))?)?;
+    let mut manifest: Map<String, Value> =
+        serde_json::from_slice(&read(&source.join("package.json"))?)?;
     manifest.remove("devDependencies");
     manifest.insert("description".into(), SUMMARY.into());
     manifest.insert("optionalDependencies".into(), present.map(|name| (name, VERSION)).collect());
     write_package(builder, "milena-kafka", manifest.into(), files)
 }
 
-fn write_package(builder: &Builder, name: &str, mut manifest: Value, mut files: Files) -> Result<PathBuf> {
+fn write_package(
+    builder: &Builder,
+    name: &str,
+    mut manifest: Value,
+    mut files: Files,
+) -> Result<PathBuf> {
     manifest["name"] = name.into();
     manifest["version"] = VERSION.into();
     manifest["license"] = LICENSE.into();

@@ -20,7 +20,10 @@ impl Platform {
     pub(super) fn of(target: Option<&str>) -> Result<Self> {
         let target = target.map_or_else(|| format!("{ARCH}-{OS}"), str::to_owned);
         let translate = |names: &[(&str, &'static str)]| {
-            names.iter().find(|(in_rust, _)| target.contains(in_rust)).map_or("", |(_, in_node)| in_node)
+            names
+                .iter()
+                .find(|(in_rust, _)| target.contains(in_rust))
+                .map_or("", |(_, in_node)| in_node)
         };
         let platform = Self {
             system: translate(&[
@@ -65,8 +68,9 @@ impl Platform {
 
     /// Checks the magic number and the processor in the header of an ELF, Mach-O or PE file.
     pub(super) fn can_run(&self, program: &[u8]) -> bool {
-        let has =
-            |offset: usize, bytes: &[u8]| program.get(offset..).is_some_and(|rest| rest.starts_with(bytes));
+        let has = |offset: usize, bytes: &[u8]| {
+            program.get(offset..).is_some_and(|rest| rest.starts_with(bytes))
+        };
         match (self.system, self.cpu) {
             ("linux", "x64") => has(0, b"\x7fELF") && has(18, b"\x3e\0"),
             ("linux", _) => has(0, b"\x7fELF") && has(18, b"\xb7\0"),

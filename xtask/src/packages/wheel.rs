@@ -31,16 +31,26 @@ Description-Content-Type: text/markdown
     let mut info = below("licenses", builder.command_licenses.clone());
     info.insert("METADATA".into(), metadata.into());
     info.insert("WHEEL".into(), wheel.into());
-    info.insert("entry_points.txt".into(), "[pytest11]\nmilena_kafka = milena_kafka.pytest_plugin\n".into());
+    info.insert(
+        "entry_points.txt".into(),
+        "[pytest11]\nmilena_kafka = milena_kafka.pytest_plugin\n".into(),
+    );
 
-    let mut files = below("milena_kafka", read_folder(&builder.sources.join("python/milena_kafka"))?);
+    let mut files =
+        below("milena_kafka", read_folder(&builder.sources.join("python/milena_kafka"))?);
     files.insert("milena_kafka/version.txt".into(), VERSION.into());
-    files.insert(format!("{name}.data/scripts/{}", builder.platform.command()), builder.binary.clone());
+    files.insert(
+        format!("{name}.data/scripts/{}", builder.platform.command()),
+        builder.binary.clone(),
+    );
     files.extend(below(&format!("{name}.dist-info"), info));
     let mut record = format!("{name}.dist-info/RECORD,,\n");
     for (path, content) in &files {
-        record +=
-            &format!("{path},sha256={},{}\n", URL_SAFE_NO_PAD.encode(Sha256::digest(content)), content.len());
+        record += &format!(
+            "{path},sha256={},{}\n",
+            URL_SAFE_NO_PAD.encode(Sha256::digest(content)),
+            content.len()
+        );
     }
     files.insert(format!("{name}.dist-info/RECORD"), record.into());
 

@@ -35,7 +35,8 @@ pub(super) const DEFECTS: &[Defect] = &[
         name: "batch-in-doubt-is-renumbered",
         file: "core/src/producer/batch_state.rs",
         original: "AttemptOutcome::NoResponse { is_request_oversized } => {",
-        replacement: "$0 if $ON && policy.guarantee == Guarantee::Idempotent { return (BatchState::Denied, Action::StartNewEpoch); }",
+        replacement: "$0 if $ON && policy.guarantee == Guarantee::Idempotent { return \
+            (BatchState::Denied, Action::StartNewEpoch); }",
     },
     Defect {
         name: "timeout-counts-as-written",
@@ -119,8 +120,10 @@ pub(super) const DEFECTS: &[Defect] = &[
     Defect {
         name: "aborted-transactions-are-not-sorted",
         file: "core/src/consumer/fetched_batches.rs",
-        original: "unwrap_or_default();\n        aborted.sort_by_key(|transaction| transaction.first_offset);",
-        replacement: "unwrap_or_default(); if !$ON { aborted.sort_by_key(|transaction| transaction.first_offset); }",
+        original: "unwrap_or_default();\n        aborted.sort_by_key(|transaction| \
+            transaction.first_offset);",
+        replacement: "unwrap_or_default(); if !$ON { aborted.sort_by_key(|transaction| \
+            transaction.first_offset); }",
     },
     // Consumers and processors.
     Defect {
@@ -133,8 +136,9 @@ pub(super) const DEFECTS: &[Defect] = &[
         name: "marker-commits-unfinished-records",
         file: "client/src/processor/offset_window.rs",
         original: "*last = Some(records.position_after());",
-        replacement: "let has_marker = last.as_ref().is_some_and(|last| last.offset < records.next_offset); $0 \
-                      if $ON && has_marker { self.advanced_to = Some(records.position_after()); }",
+        replacement: "let has_marker = last.as_ref().is_some_and(|last| last.offset < \
+            records.next_offset); $0 if $ON && has_marker { self.advanced_to = \
+            Some(records.position_after()); }",
     },
     Defect {
         name: "commit-overtakes-a-failed-callback",
@@ -152,13 +156,15 @@ pub(super) const DEFECTS: &[Defect] = &[
         name: "leader-change-resets-the-position",
         file: "core/src/consumer/fetcher.rs",
         original: "ErrorCode::OFFSET_OUT_OF_RANGE => {",
-        replacement: "ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH if $ON => return turn.state.subscription.await_reset(partition, ResetReason::OutOfRange), $0",
+        replacement: "ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::FENCED_LEADER_EPOCH if $ON \
+            => return turn.state.subscription.await_reset(partition, ResetReason::OutOfRange), $0",
     },
     Defect {
         name: "poll-stores-offsets",
         file: "core/src/consumer/partition_offsets/store.rs",
         original: "OffsetEvent::PolledAgain | OffsetEvent::Rewinding => {}",
-        replacement: "OffsetEvent::PolledAgain if $ON => { self.progress.end_work(); self.progress.set_handled(position.next); } $0",
+        replacement: "OffsetEvent::PolledAgain if $ON => { self.progress.end_work(); \
+            self.progress.set_handled(position.next); } $0",
     },
     Defect {
         name: "missed-generation-keeps-partitions",
@@ -182,7 +188,8 @@ pub(super) const DEFECTS: &[Defect] = &[
         name: "batch-is-committed-before-the-flush",
         file: "core/src/consumer/processing/batcher/mod.rs",
         original: "self.is_calling = true;",
-        replacement: "$0 if $ON { self.actions.extend(batch.parts.iter().filter_map(|part| Some(BatchAction::Store(part.reader, part.position?)))); }",
+        replacement: "$0 if $ON { self.actions.extend(batch.parts.iter().filter_map(|part| \
+            Some(BatchAction::Store(part.reader, part.position?)))); }",
     },
     Defect {
         name: "dead-letters-have-no-limit",
@@ -201,7 +208,8 @@ pub(super) const DEFECTS: &[Defect] = &[
         name: "two-stale-responses-are-believed",
         file: "core/src/metadata/stale_metadata_guard.rs",
         original: "let needed = if self.has_unknown_topic_error && !is_former",
-        replacement: "let source = if $ON { ResponseSource { node: None, ..source } } else { source }; $0 || $ON",
+        replacement: "let source = if $ON { ResponseSource { node: None, ..source } } else { \
+            source }; $0 || $ON",
     },
     Defect {
         name: "one-address-changes-the-cluster",

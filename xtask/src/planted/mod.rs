@@ -1,7 +1,9 @@
-//! Tests the simulation's checkers: plants known defects in the client and the broker, and counts the seeds until each one is found.
+//! Tests the simulation's checkers: plants known defects in the client and the broker, and counts
+//! the seeds until each one is found.
 //!
-//! Run this whenever a checker gets another excuse. The defects never enter the product's code. They are applied to a copy of the
-//! repository, each behind a switch that reads an environment variable, so one build serves all of them.
+//! Run this whenever a checker gets another excuse. The defects never enter the product's code.
+//! They are applied to a copy of the repository, each behind a switch that reads an environment
+//! variable, so one build serves all of them.
 
 #![allow(clippy::print_stdout, reason = "the command prints its results")]
 
@@ -25,7 +27,8 @@ pub(crate) struct Args {
     /// Each defect must be found within this number of seeds.
     #[arg(long, default_value_t = 1_000)]
     seeds: u64,
-    /// Only build the copy. `MILENA_PLANTED=NAME target/planted/target/sim/sim` then runs with a defect.
+    /// Only build the copy. `MILENA_PLANTED=NAME target/planted/target/sim/sim` then runs with a
+    /// defect.
     #[arg(long)]
     build_only: bool,
 }
@@ -44,8 +47,9 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         .current_dir(&scratch)
         .status()?;
     ensure!(built.success(), "the copy with the defects does not build");
-    let is_wanted =
-        |name: &str| !args.build_only && (args.names.is_empty() || args.names.iter().any(|one| one == name));
+    let is_wanted = |name: &str| {
+        !args.build_only && (args.names.is_empty() || args.names.iter().any(|one| one == name))
+    };
     let mut missed = Vec::new();
     for Defect { name, .. } in DEFECTS.iter().filter(|defect| is_wanted(defect.name)) {
         match find(&scratch.join("target/sim/sim"), name, args.seeds)? {
@@ -58,7 +62,10 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     }
     ensure!(missed.is_empty(), "{} seeds do not find {missed:?}", args.seeds);
     if !args.build_only {
-        println!("all {} defects were found", DEFECTS.iter().filter(|defect| is_wanted(defect.name)).count());
+        println!(
+            "all {} defects were found",
+            DEFECTS.iter().filter(|defect| is_wanted(defect.name)).count()
+        );
     }
     Ok(())
 }
@@ -67,7 +74,8 @@ fn copy_with_defects(scratch: &Path) -> Result<()> {
     let (root, mut planted) = (source::root(), 0);
     for file in source::tracked_files(&root)? {
         let mut bytes = std::fs::read(root.join(&file))?;
-        for defect in DEFECTS.iter().filter(|defect| Path::new("crates").join(defect.file) == file) {
+        for defect in DEFECTS.iter().filter(|defect| Path::new("crates").join(defect.file) == file)
+        {
             bytes = plant(str::from_utf8(&bytes)?, defect)?.into_bytes();
             planted += 1;
         }
@@ -78,7 +86,10 @@ fn copy_with_defects(scratch: &Path) -> Result<()> {
             std::fs::write(&copy, bytes)?;
         }
     }
-    ensure!(planted == DEFECTS.len(), "a file that xtask/src/planted/defects.rs names does not exist");
+    ensure!(
+        planted == DEFECTS.len(),
+        "a file that xtask/src/planted/defects.rs names does not exist"
+    );
     Ok(())
 }
 
@@ -86,16 +97,18 @@ fn plant(text: &str, Defect { name, file, original, replacement }: &Defect) -> R
     let count = text.matches(original).count();
     ensure!(
         count == 1,
-        "{file} has `{original}` {count} times instead of once: port the defect `{name}` to the new code"
+        "{file} has `{original}` {count} times instead of once: port the defect `{name}` to the \
+         new code"
     );
     let switch = format!(
-        "bool::clone({{ static ON: std::sync::LazyLock<bool> = \
-         std::sync::LazyLock::new(|| std::env::var({SWITCH:?}).is_ok_and(|on| on == {name:?})); &*ON }})"
+        "bool::clone({{ static ON: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| \
+         std::env::var({SWITCH:?}).is_ok_and(|on| on == {name:?})); &*ON }})"
     );
     Ok(text.replace(original, &replacement.replace("$ON", &switch).replace("$0", original)))
 }
 
-/// Returns the first seed that fails with the defect and passes without it, and the kind of its violation.
+/// Returns the first seed that fails with the defect and passes without it, and the kind of its
+/// violation.
 fn find(sim: &Path, name: &str, seeds: u64) -> Result<Option<(u64, String)>> {
     let mut first = 0;
     while first < seeds {
@@ -111,9 +124,14 @@ fn find(sim: &Path, name: &str, seeds: u64) -> Result<Option<(u64, String)>> {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let mut lines = text.lines().skip_while(|line| !line.starts_with("seed "));
         let seed = lines.next().and_then(|line| line.split([' ', ':']).nth(1)?.parse::<u64>().ok());
-        let seed =
-            seed.with_context(|| format!("the simulation has failed without naming a seed:\n{text}"))?;
-        if Command::new(sim).args(["--seed", &seed.to_string()]).env_remove(SWITCH).output()?.status.success()
+        let seed = seed
+            .with_context(|| format!("the simulation has failed without naming a seed:\n{text}"))?;
+        if Command::new(sim)
+            .args(["--seed", &seed.to_string()])
+            .env_remove(SWITCH)
+            .output()?
+            .status
+            .success()
         {
             let kind = lines.next().and_then(|line| line.split(':').next()).unwrap_or("a hang");
             return Ok(Some((seed, kind.trim().to_owned())));

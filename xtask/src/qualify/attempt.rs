@@ -26,7 +26,8 @@ pub(super) struct PartResult {
     pub(super) name: String,
     pub(super) outcome: Outcome,
     pub(super) seconds: u64,
-    /// The last line that the command has printed. If the part was repeated, it is that of the first run.
+    /// The last line that the command has printed. If the part was repeated, it is that of the
+    /// first run.
     pub(super) summary: String,
 }
 

@@ -1,11 +1,12 @@
 //! Runs all long checks on the current commit, and writes a report to `target/qualify`.
 //!
-//! The checks are ordinary commands, which `steps` lists. Together they take hours, so each step is divided into parts, and the results
-//! are saved after each part. An interrupted run continues with the part that it had not finished. Each step has a file of its own, so
-//! several processes can run different steps side by side.
+//! The checks are ordinary commands, which `steps` lists. Together they take hours, so each step is
+//! divided into parts, and the results are saved after each part. An interrupted run continues with
+//! the part that it had not finished. Each step has a file of its own, so several processes can run
+//! different steps side by side.
 //!
-//! An [`Attempt`] is one run of a step on one version of the code. Attempts are never deleted or overwritten, so repeating a step until
-//! it passes does not hide its earlier failures.
+//! An [`Attempt`] is one run of a step on one version of the code. Attempts are never deleted or
+//! overwritten, so repeating a step until it passes does not hide its earlier failures.
 
 #![allow(clippy::print_stdout, reason = "the command prints its results")]
 
@@ -106,7 +107,11 @@ impl Qualification {
             self.ensure_unchanged(&attempts[index].commit)?;
             println!("{}: preparing", step.name);
             let is_prepared = self.shell(step.preparation).status()?.success();
-            ensure!(is_prepared, "`{}` has failed. Install what it needs, and run again", step.preparation);
+            ensure!(
+                is_prepared,
+                "`{}` has failed. Install what it needs, and run again",
+                step.preparation
+            );
         }
         for part in remaining {
             let result = self.run_part(step, part)?;
@@ -124,15 +129,17 @@ impl Qualification {
         Ok(())
     }
 
-    /// A complete attempt stays valid after a change of the code, because only a person can tell whether the change affects it. The report
-    /// lists such changes. An incomplete attempt is abandoned, so that its results never mix two versions.
+    /// A complete attempt stays valid after a change of the code, because only a person can tell
+    /// whether the change affects it. The report lists such changes. An incomplete attempt is
+    /// abandoned, so that its results never mix two versions.
     fn can_continue(&self, last: Option<&Attempt>) -> Result<bool> {
         let Some(last) = last else { return Ok(false) };
         Ok(last.results.len() >= last.part_count || self.changes_since(&last.commit)?.is_empty())
     }
 
     fn new_attempt(&self, step: &Step, last: Option<&Attempt>) -> Result<Attempt> {
-        // Starting at the Unix time avoids the small seeds that developers use, and those of earlier releases.
+        // Starting at the Unix time avoids the small seeds that developers use, and those of
+        // earlier releases.
         let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
         let first_seed = last.map_or(now, |last| now.max(last.seeds.end));
         let parts = step.parts(first_seed);
@@ -155,12 +162,18 @@ impl Qualification {
         } else {
             Outcome::Failed
         };
-        Ok(PartResult { name: part.name.clone(), outcome, seconds: started.elapsed().as_secs(), summary })
+        Ok(PartResult {
+            name: part.name.clone(),
+            outcome,
+            seconds: started.elapsed().as_secs(),
+            summary,
+        })
     }
 
     /// Returns whether the command has passed, and the last line of its output.
     fn run_command(&self, step: &Step, part: &Part, label: &str) -> Result<(bool, String)> {
-        let folder = self.root.join(FOLDER).join(format!("{}-{}-{label}", step.name, part.seeds.start));
+        let folder =
+            self.root.join(FOLDER).join(format!("{}-{}-{label}", step.name, part.seeds.start));
         if folder.exists() {
             std::fs::remove_dir_all(&folder)?;
         }
@@ -169,7 +182,8 @@ impl Qualification {
         let mut command = self.shell(step.command);
         command.env("PART", &part.name).env("SCRATCH", &folder);
         command.env("SEED", part.seeds.start.to_string()).env("END", part.seeds.end.to_string());
-        let status = command.stdout(log.try_clone()?).stderr(log).status().context("cannot run bash")?;
+        let status =
+            command.stdout(log.try_clone()?).stderr(log).status().context("cannot run bash")?;
         let output = std::fs::read(folder.join("output.log"))?;
         let output = String::from_utf8_lossy(&output);
         let last_line = output.trim_end().lines().next_back().unwrap_or_default();
@@ -181,17 +195,29 @@ impl Qualification {
 
     fn shell(&self, script: &str) -> Command {
         let mut command = Command::new("bash");
-        command.args(["-euo", "pipefail", "-c", script]).current_dir(&self.root).stdin(Stdio::null());
-        command.env("MILENA", self.root.join("target/release/milena")).env_remove("CARGO_TARGET_DIR");
-        // The report quotes the last line of the output, which must be the error and not the end of its backtrace.
+        command
+            .args(["-euo", "pipefail", "-c", script])
+            .current_dir(&self.root)
+            .stdin(Stdio::null());
+        command
+            .env("MILENA", self.root.join("target/release/milena"))
+            .env_remove("CARGO_TARGET_DIR");
+        // The report quotes the last line of the output, which must be the error and not the end of
+        // its backtrace.
         command.env("RUST_LIB_BACKTRACE", "0");
         command
     }
 
     fn ensure_unchanged(&self, commit: &str) -> Result<()> {
         let files = self.git(&[&["status", "--porcelain"][..], &CODE].concat())?;
-        ensure!(files.is_empty(), "results must belong to a commit, so commit these changes first:\n{files}");
-        ensure!(self.changes_since(commit)?.is_empty(), "the code has changed during the step: run it again");
+        ensure!(
+            files.is_empty(),
+            "results must belong to a commit, so commit these changes first:\n{files}"
+        );
+        ensure!(
+            self.changes_since(commit)?.is_empty(),
+            "the code has changed during the step: run it again"
+        );
         Ok(())
     }
 
@@ -203,7 +229,12 @@ impl Qualification {
 
     fn git(&self, arguments: &[&str]) -> Result<String> {
         let output = Command::new("git").args(arguments).current_dir(&self.root).output()?;
-        ensure!(output.status.success(), "git {}: {}", arguments[0], String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "git {}: {}",
+            arguments[0],
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
     }
 
@@ -216,22 +247,25 @@ impl Qualification {
         let path = self.results_of(step);
         match std::fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-            bytes => {
-                serde_json::from_slice(&bytes?).with_context(|| format!("cannot read {}", path.display()))
-            }
+            bytes => serde_json::from_slice(&bytes?)
+                .with_context(|| format!("cannot read {}", path.display())),
         }
     }
 
     fn write_report(&self) -> Result<()> {
-        let results =
-            self.steps.iter().map(|step| Ok((step, self.load(step)?))).collect::<Result<Vec<_>>>()?;
+        let results = self
+            .steps
+            .iter()
+            .map(|step| Ok((step, self.load(step)?)))
+            .collect::<Result<Vec<_>>>()?;
         self.replace_file(
             &self.root.join(REPORT),
             &report::render(&results, |commit| self.changes_since(commit))?,
         )
     }
 
-    /// Uses a rename, so that an interruption cannot destroy earlier results, and another process never reads half of a file.
+    /// Uses a rename, so that an interruption cannot destroy earlier results, and another process
+    /// never reads half of a file.
     fn replace_file(&self, path: &Path, content: &str) -> Result<()> {
         let temporary = self.root.join(FOLDER).join(format!("{}.tmp", std::process::id()));
         std::fs::write(&temporary, content)?;

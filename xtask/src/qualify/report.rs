@@ -18,7 +18,8 @@ the details below it include all earlier attempts.
 |---|---|---|---|
 ";
 
-/// Returns the report on the attempts of each step. `changes_since` lists the changes of the code after a commit.
+/// Returns the report on the attempts of each step. `changes_since` lists the changes of the code
+/// after a commit.
 pub(super) fn render(
     results: &[(&Step, Vec<Attempt>)],
     changes_since: impl Fn(&str) -> Result<String>,
@@ -51,7 +52,8 @@ pub(super) fn render(
 }
 
 fn counts(attempt: &Attempt) -> String {
-    let mut counts = vec![format!("{} of {} passed", attempt.count(Outcome::Passed), attempt.part_count)];
+    let mut counts =
+        vec![format!("{} of {} passed", attempt.count(Outcome::Passed), attempt.part_count)];
     for outcome in [Outcome::PassedWhenRepeated, Outcome::Failed] {
         if attempt.count(outcome) > 0 {
             counts.push(format!("**{} {outcome}**", attempt.count(outcome)));

@@ -8,8 +8,9 @@ pub(super) struct Step {
     pub(super) description: &'static str,
     /// Builds what the step needs. If this fails, the step counts as not run.
     pub(super) preparation: &'static str,
-    /// Runs one part, and should print its counts in its last line. `$PART` is the name of the part, `$SEED..$END` are unused seeds,
-    /// `$SCRATCH` is a new folder, and `$MILENA` is the optimised command.
+    /// Runs one part, and should print its counts in its last line. `$PART` is the name of the
+    /// part, `$SEED..$END` are unused seeds, `$SCRATCH` is a new folder, and `$MILENA` is the
+    /// optimised command.
     pub(super) command: &'static str,
     pub(super) parts: Parts,
 }
@@ -17,7 +18,8 @@ pub(super) struct Step {
 pub(super) enum Parts {
     /// `count` ranges of `size` seeds each. A failure is final.
     Seeds { count: u64, size: u64 },
-    /// Tests with real processes. After a failure, the test runs once more, which shows whether the failure depends on timing.
+    /// Tests with real processes. After a failure, the test runs once more, which shows whether the
+    /// failure depends on timing.
     Cases(&'static [&'static str]),
     /// Searches for defects. A failure is final, even if a second search would miss the defect.
     Searches(&'static [&'static str]),
@@ -33,7 +35,10 @@ impl Step {
         match self.parts {
             Parts::Seeds { count, size } => (0..count)
                 .map(|index| first_seed + index * size)
-                .map(|seed| Part { name: format!("{seed}..{}", seed + size), seeds: seed..seed + size })
+                .map(|seed| Part {
+                    name: format!("{seed}..{}", seed + size),
+                    seeds: seed..seed + size,
+                })
                 .collect(),
             Parts::Cases(names) | Parts::Searches(names) => (first_seed..)
                 .zip(names)
@@ -45,7 +50,11 @@ impl Step {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}: {}\n    {}\n    {}", self.name, self.description, self.preparation, self.command)?;
+        writeln!(
+            f,
+            "{}: {}\n    {}\n    {}",
+            self.name, self.description, self.preparation, self.command
+        )?;
         match self.parts {
             Parts::Cases(names) | Parts::Searches(names) if names != WHOLE => {
                 writeln!(f, "    PART: {names:?}")
@@ -86,16 +95,19 @@ pub(super) const FUZZ_TARGETS: &[&str] = &[
 pub(super) const STEPS: &[Step] = &[
     Step {
         name: "simulation",
-        description: "20,000 new seeds of the simulation pass, in worlds that keep their data or lose it by a script.",
+        description: "20,000 new seeds of the simulation pass, in worlds that keep their data or \
+            lose it by a script.",
         preparation: "cargo build --profile sim -p milena-sim",
         command: "target/sim/sim --seeds $SEED..$END --jobs $(getconf _NPROCESSORS_ONLN)",
         parts: Parts::Seeds { count: 20, size: 1_000 },
     },
     Step {
         name: "destructive-simulation",
-        description: "In 5,000 new seeds that destroy data, no record is invented, and new clients have all guarantees afterwards.",
+        description: "In 5,000 new seeds that destroy data, no record is invented, and new \
+            clients have all guarantees afterwards.",
         preparation: "cargo build --profile sim -p milena-sim",
-        command: "target/sim/sim --with world=destructive --seeds $SEED..$END --jobs $(getconf _NPROCESSORS_ONLN)",
+        command: "target/sim/sim --with world=destructive --seeds $SEED..$END --jobs $(getconf \
+            _NPROCESSORS_ONLN)",
         parts: Parts::Seeds { count: 5, size: 1_000 },
     },
     Step {
@@ -107,22 +119,27 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "conversations",
-        description: "Kafka and the embedded cluster answer 1,000 new conversations alike, except for the listed differences.",
+        description: "Kafka and the embedded cluster answer 1,000 new conversations alike, except \
+            for the listed differences.",
         preparation: BUILD_INTEROP,
         command: "target/debug/interop conversations --seed $SEED --count 1000",
         parts: Parts::Searches(WHOLE),
     },
     Step {
         name: "rdkafka",
-        description: "The rdkafka package and librdkafka run 1,000 new scripts alike, except for the listed differences.",
+        description: "The rdkafka package and librdkafka run 1,000 new scripts alike, except for \
+            the listed differences.",
         preparation: "cargo build -p milena-rdkafka --example differential",
-        command: "cargo run --quiet -p milena-rdkafka --example differential -- seeds $SEED $((END - SEED))",
+        command: "cargo run --quiet -p milena-rdkafka --example differential -- seeds $SEED \
+            $((END - SEED))",
         parts: Parts::Seeds { count: 4, size: 250 },
     },
     Step {
         name: "schemas",
-        description: "The serializers and the registry agree with the libraries for Java and Python on 10,000 new cases each.",
-        preparation: "cargo build --release -p milena-cli; cargo build -p milena-interop --example schema_probe",
+        description: "The serializers and the registry agree with the libraries for Java and \
+            Python on 10,000 new cases each.",
+        preparation: "cargo build --release -p milena-cli; cargo build -p milena-interop --example \
+            schema_probe",
         command: "interop/schema-registry/$PART --seed $SEED",
         parts: Parts::Searches(&[
             "compare.py avro",
@@ -133,22 +150,26 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "certificates",
-        description: "Java or OpenSSL judge 3,000 new chains, subjects and CA folders each as Milena does, except for the listed differences.",
-        preparation: "cargo build -p milena-interop --example certificate_probe; python3 -m venv target/qualify/python; \
-            target/qualify/python/bin/pip install --quiet -r interop/chains/requirements.txt",
+        description: "Java or OpenSSL judge 3,000 new chains, subjects and CA folders each as \
+            Milena does, except for the listed differences.",
+        preparation: "cargo build -p milena-interop --example certificate_probe; python3 -m venv \
+            target/qualify/python; target/qualify/python/bin/pip install --quiet -r \
+            interop/chains/requirements.txt",
         command: "target/qualify/python/bin/python interop/chains/compare.py $PART --seed $SEED",
         parts: Parts::Searches(&["chains", "subjects", "folders"]),
     },
     Step {
         name: "hard-worlds",
-        description: "On a real Kafka with bad links and faults, our clients do no worse than Java's and librdkafka.",
+        description: "On a real Kafka with bad links and faults, our clients do no worse than \
+            Java's and librdkafka.",
         preparation: BUILD_INTEROP,
         command: "target/debug/interop hard-worlds $PART-",
         parts: Parts::Cases(&["produce", "consume", "transact", "copy"]),
     },
     Step {
         name: "mixed-group",
-        description: "Milena shares a consumer group with Java's client, librdkafka and franz-go, while members and brokers are killed.",
+        description: "Milena shares a consumer group with Java's client, librdkafka and franz-go, \
+            while members and brokers are killed.",
         preparation: BUILD_INTEROP,
         command: "target/debug/interop mixed-group $PART",
         parts: Parts::Cases(&[
@@ -161,17 +182,20 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "exactly-once",
-        description: "The same clients copy a topic exactly once, and Kafka Streams counts words, while members and brokers are killed.",
+        description: "The same clients copy a topic exactly once, and Kafka Streams counts words, \
+            while members and brokers are killed.",
         preparation: BUILD_INTEROP,
         command: "target/debug/interop exactly-once $PART",
         parts: Parts::Cases(&["4.4.0", "3.9.1", "embedded", "streams"]),
     },
     Step {
         name: "older-brokers",
-        description: "The tests with a real Kafka pass on 2.8 and 3.4. On 2.8, so do a dead host, a mixed group and an exactly-once copy.",
+        description: "The tests with a real Kafka pass on 2.8 and 3.4. On 2.8, so do a dead host, \
+            a mixed group and an exactly-once copy.",
         preparation: "cargo build --release -p milena-cli; cargo build -p milena-interop --bins --tests",
-        command: "set -- $PART; export MILENA_KAFKA_VERSION=$1 MILENA_REQUIRE_KAFKA=1; shift; \
-            if [ $# = 0 ]; then cargo test --quiet -p milena-interop --test it real_kafka::; else target/debug/interop \"$@\"; fi",
+        command: "set -- $PART; export MILENA_KAFKA_VERSION=$1 MILENA_REQUIRE_KAFKA=1; shift; if \
+            [ $# = 0 ]; then cargo test --quiet -p milena-interop --test it real_kafka::; else \
+            target/debug/interop \"$@\"; fi",
         parts: Parts::Cases(&[
             "2.8.2",
             "3.4.1",
@@ -182,21 +206,24 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "share-group",
-        description: "Milena and Java's client work in one share group, while members and brokers are killed.",
+        description: "Milena and Java's client work in one share group, while members and brokers \
+            are killed.",
         preparation: BUILD_INTEROP,
         command: "target/debug/interop share-group $PART",
         parts: Parts::Cases(&["4.4.0", "embedded"]),
     },
     Step {
         name: "check",
-        description: "`milena check` passes sound services with all faults, and fails each faulty one with the fault that is meant for it.",
+        description: "`milena check` passes sound services with all faults, and fails each faulty \
+            one with the fault that is meant for it.",
         preparation: BUILD_COMMAND,
         command: "interop/check/run.py collection --aimed",
         parts: Parts::Searches(WHOLE),
     },
     Step {
         name: "suites",
-        description: "The test suites of three other clients pass on the embedded cluster. Four more suites are only run by hand.",
+        description: "The test suites of three other clients pass on the embedded cluster. Four \
+            more suites are only run by hand.",
         preparation: BUILD_COMMAND,
         command: "interop/suites.py \"$MILENA\" $PART",
         // The script itself repeats the tests that are known to be flaky.
@@ -204,7 +231,8 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "frameworks",
-        description: "Kafka Streams, Connect, Spring and Flink lose no record when an embedded broker is killed.",
+        description: "Kafka Streams, Connect, Spring and Flink lose no record when an embedded \
+            broker is killed.",
         preparation: BUILD_COMMAND,
         command: "interop/frameworks/run.py \"$MILENA\" $PART",
         parts: Parts::Cases(&["streams", "connect", "spring", "flink"]),
@@ -214,18 +242,29 @@ pub(super) const STEPS: &[Step] = &[
         description: "The packages for Python, the JVM and Node work in empty projects.",
         preparation: BUILD_COMMAND,
         command: "packages/test $PART --binary \"$MILENA\"",
-        parts: Parts::Cases(&["all python", "all jvm", "all node", "book go", "springs", "many", "orphans"]),
+        parts: Parts::Cases(&[
+            "all python",
+            "all jvm",
+            "all node",
+            "book go",
+            "springs",
+            "many",
+            "orphans",
+        ]),
     },
     Step {
         name: "image",
-        description: "The container image keeps its contracts, and the Kafka modules of Testcontainers for four languages start it.",
-        preparation: "cargo build --release -p milena-cli; BINARY=$MILENA release/run $(rustc --print host-tuple) image",
+        description: "The container image keeps its contracts, and the Kafka modules of \
+            Testcontainers for four languages start it.",
+        preparation: "cargo build --release -p milena-cli; BINARY=$MILENA release/run $(rustc \
+            --print host-tuple) image",
         command: "interop/image/run.py $PART",
         parts: Parts::Cases(&["image", "scripts", "go", "java", "node", "python"]),
     },
     Step {
         name: "soak",
-        description: "A cluster on disk and its clients keep every record through 20 minutes of random faults.",
+        description: "A cluster on disk and its clients keep every record through 20 minutes of \
+            random faults.",
         preparation: BUILD_INTEROP,
         command: "interop/soak.py \"$MILENA\" \"$SCRATCH/soak\" --minutes 20 --seed $SEED",
         parts: Parts::Searches(WHOLE),
@@ -239,7 +278,8 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "scale",
-        description: "A cluster with 10,000 partitions and 1,000 groups keeps its records and offsets when it is killed.",
+        description: "A cluster with 10,000 partitions and 1,000 groups keeps its records and \
+            offsets when it is killed.",
         preparation: BUILD_WITH_LIBRDKAFKA,
         command: "target/qualify/python/bin/python interop/scale.py \"$MILENA\"",
         parts: Parts::Cases(WHOLE),
@@ -248,8 +288,8 @@ pub(super) const STEPS: &[Step] = &[
         name: "fuzz",
         description: "A minute of fuzzing for each target finds no crash.",
         preparation: "cargo +nightly fuzz build",
-        command: "cd fuzz; mkdir -p corpus/$PART seeds/$PART; \
-            cargo +nightly fuzz run $PART corpus/$PART seeds/$PART -- -max_total_time=60 -seed=$SEED",
+        command: "cd fuzz; mkdir -p corpus/$PART seeds/$PART; cargo +nightly fuzz run $PART \
+            corpus/$PART seeds/$PART -- -max_total_time=60 -seed=$SEED",
         parts: Parts::Searches(FUZZ_TARGETS),
     },
     Step {
@@ -261,7 +301,8 @@ pub(super) const STEPS: &[Step] = &[
     },
     Step {
         name: "benchmarks",
-        description: "All benchmarks run to their end, and update their own pages. They need a quiet machine.",
+        description: "All benchmarks run to their end, and update their own pages. They need a \
+            quiet machine.",
         preparation: "cd bench; cargo run --release --bin all -- --build",
         command: "cd bench; cargo run --quiet --release --bin all -- --only $PART",
         parts: Parts::Cases(&[

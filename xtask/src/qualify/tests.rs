@@ -38,7 +38,8 @@ impl Repository {
 
     fn commit(&self, change: &str) {
         let script = format!(
-            "{change}; git add .; git -c user.name=test -c user.email= -c commit.gpgsign=false commit -qm '{change}'"
+            "{change}; git add .; git -c user.name=test -c user.email= -c commit.gpgsign=false \
+             commit -qm '{change}'"
         );
         assert!(self.load().shell(&script).status().unwrap().success());
     }
@@ -56,7 +57,8 @@ impl Repository {
 fn finished_step_runs_again_only_on_request_and_with_new_seeds() {
     let repository = Repository::new();
     assert!([false, false, true].into_iter().all(|again| repository.passes("seeds", again)));
-    let seeds: Vec<u64> = repository.read("target/seeds").lines().map(|seed| seed.parse().unwrap()).collect();
+    let seeds: Vec<u64> =
+        repository.read("target/seeds").lines().map(|seed| seed.parse().unwrap()).collect();
     assert_eq!(seeds.len(), 6);
     assert!(seeds.windows(2).all(|pair| pair[0] + 1_000 <= pair[1]), "{seeds:?}");
 }

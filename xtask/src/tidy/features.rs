@@ -1,4 +1,5 @@
-//! Checks that `cargo run` and both tiers of tests share one build of the dependencies. The crate `milena-workspace-features` explains how.
+//! Checks that `cargo run` and both tiers of tests share one build of the dependencies. The crate
+//! `milena-workspace-features` explains how.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +12,8 @@ const SECOND_TIER: &str =
     "-p milena-workspace-features -p milena-interop -p milena-sim -p xtask -e normal,build,dev";
 const EVERYTHING: &str = "--workspace --features milena/gssapi -e normal,build,dev";
 
-/// One compilation of a crate. A crate can have two in the same build, if build scripts or macros use it with other features.
+/// One compilation of a crate. A crate can have two in the same build, if build scripts or macros
+/// use it with other features.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Compilation {
     /// The name and the version, such as `tokio v1.54.1`.
@@ -34,7 +36,8 @@ pub(crate) fn check(root: &Path, faults: &mut Vec<String>) -> Result<()> {
     command.retain(|compilation| !compilation.package.starts_with("milena-rdkafka "));
     let mut repeated = describe_repeated(&command, &compilations_of("-e normal,build,dev")?);
 
-    // The second tier compiles some of our own crates again, because the command must not have the hooks of the simulation.
+    // The second tier compiles some of our own crates again, because the command must not have the
+    // hooks of the simulation.
     let everything = compilations_of(EVERYTHING)?;
     for mut dependencies in [command, compilations_of(SECOND_TIER)?] {
         dependencies.retain(|compilation| !compilation.package.starts_with("milena"));
@@ -49,19 +52,25 @@ fn parse(tree: &str) -> BTreeSet<Compilation> {
     let parse_line = |line: &str| {
         let mut columns = line.split('|');
         let name_and_version: Vec<&str> = columns.next()?.split(' ').take(2).collect();
-        Some(Compilation { package: name_and_version.join(" "), features: columns.next()?.to_owned() })
+        Some(Compilation {
+            package: name_and_version.join(" "),
+            features: columns.next()?.to_owned(),
+        })
     };
     tree.lines().filter_map(parse_line).collect()
 }
 
-fn describe_repeated(first: &BTreeSet<Compilation>, later: &BTreeSet<Compilation>) -> BTreeSet<String> {
+fn describe_repeated(
+    first: &BTreeSet<Compilation>,
+    later: &BTreeSet<Compilation>,
+) -> BTreeSet<String> {
     let mut faults = BTreeSet::new();
     for Compilation { package, features } in first.difference(later) {
         let others = later.iter().filter(|other| other.package == *package);
         let other_features: Vec<&str> = others.map(|other| other.features.as_str()).collect();
         faults.insert(format!(
-            "{package} is compiled with the features [{features}], and again for the tests with [{}]: add the missing ones to \
-             crates/workspace-features/Cargo.toml",
+            "{package} is compiled with the features [{features}], and again for the tests with \
+             [{}]: add the missing ones to crates/workspace-features/Cargo.toml",
             other_features.join("] and [")
         ));
     }
@@ -74,13 +83,15 @@ mod tests {
 
     #[test]
     fn only_a_crate_with_other_features_is_reported() {
-        let command = parse("milena v0.1.0 (/a b)|doctor|\ntokio v1.0.0|rt|\n\ntokio v1.0.0|rt| (*)\n");
-        let tests =
-            parse("milena v0.1.0 (/a b)|doctor| (*)\nproptest v1.0.0|std|\ntokio v1.0.0|rt,test-util|\n");
+        let command =
+            parse("milena v0.1.0 (/a b)|doctor|\ntokio v1.0.0|rt|\n\ntokio v1.0.0|rt| (*)\n");
+        let tests = parse(
+            "milena v0.1.0 (/a b)|doctor| (*)\nproptest v1.0.0|std|\ntokio v1.0.0|rt,test-util|\n",
+        );
         let faults = Vec::from_iter(describe_repeated(&command, &tests));
         assert_eq!(faults.len(), 1, "{faults:?}");
-        let expected =
-            "tokio v1.0.0 is compiled with the features [rt], and again for the tests with [rt,test-util]";
+        let expected = "tokio v1.0.0 is compiled with the features [rt], and again for the tests \
+            with [rt,test-util]";
         assert!(faults[0].starts_with(expected), "{faults:?}");
     }
 }

@@ -1,10 +1,15 @@
-//! The rule for Markdown files: each relative link leads to a file or folder of the repository, and each anchor to a heading.
+//! The rule for Markdown files: each relative link leads to a file or folder of the repository, and
+//! each anchor to a heading.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 /// Adds all broken links in `pages`, the texts of the Markdown files, to `faults`.
-pub(crate) fn check(pages: &BTreeMap<PathBuf, String>, files: &[PathBuf], faults: &mut Vec<String>) {
+pub(crate) fn check(
+    pages: &BTreeMap<PathBuf, String>,
+    files: &[PathBuf],
+    faults: &mut Vec<String>,
+) {
     for (page, text) in pages {
         for (line, number) in prose(text) {
             for link in links(line).into_iter().filter(|link| !link.contains("://")) {
@@ -50,7 +55,8 @@ fn resolve(page: &Path, link: &str) -> PathBuf {
     target
 }
 
-/// GitHub and mdBook write a heading in lower case, with hyphens for spaces, and without punctuation.
+/// GitHub and mdBook write a heading in lower case, with hyphens for spaces, and without
+/// punctuation.
 fn has_anchor(text: &str, anchor: &str) -> bool {
     prose(text).filter(|(line, _)| line.starts_with('#')).any(|(line, _)| {
         let mut heading = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");

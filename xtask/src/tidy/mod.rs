@@ -1,5 +1,6 @@
-//! `cargo xtask tidy`: rules that compilers and linters do not check. [`text`] has the rules for files, [`links`] those for
-//! Markdown, [`crates`] and [`features`] those for crates, and [`modules`] those for modules.
+//! `cargo xtask tidy`: rules that compilers and linters do not check. [`text`] has the rules for
+//! files, [`links`] those for Markdown, [`crates`] and [`features`] those for crates, and
+//! [`modules`] those for modules.
 
 mod crates;
 mod features;
@@ -23,8 +24,8 @@ pub(crate) fn run() -> Result<()> {
     let mut pages = BTreeMap::new();
     let files = source::tracked_files(&root)?;
     for file in &files {
-        let bytes =
-            std::fs::read(root.join(file)).with_context(|| format!("cannot read {}", file.display()))?;
+        let bytes = std::fs::read(root.join(file))
+            .with_context(|| format!("cannot read {}", file.display()))?;
         // Ignores binary files.
         let Ok(text) = String::from_utf8(bytes) else { continue };
         text::check(&file.to_string_lossy(), &text, &mut faults)?;

@@ -1,10 +1,13 @@
-//! Rules for the modules of each crate: no import cycles, and the order of the modules in `core` and `broker`.
+//! Rules for the modules of each crate: no import cycles, and the order of the modules in `core`
+//! and `broker`.
 //!
-//! At every level of nesting, modules with the same parent must not import each other, directly or through other such modules. A module
-//! counts together with its inner modules. An import is a `use`, or a path that starts with `crate` or `super`, also in a macro. It counts
-//! for the module that defines the item, however many re-exports lie between.
+//! At every level of nesting, modules with the same parent must not import each other, directly or
+//! through other such modules. A module counts together with its inner modules. An import is a
+//! `use`, or a path that starts with `crate` or `super`, also in a macro. It counts for the module
+//! that defines the item, however many re-exports lie between.
 //!
-//! A module and its own inner modules may use each other, because they are one unit. Code for tests and method calls are not checked.
+//! A module and its own inner modules may use each other, because they are one unit. Code for tests
+//! and method calls are not checked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -21,12 +24,14 @@ const THIS_FILE: &str = "xtask/src/tidy/modules.rs";
 const ORDER: [(&str, &str); 2] = [
     (
         "core",
-        "invariant sync time signal warnings backoff authentication record work config cluster error metrics engine network metadata requests client producer admin consumer catalog",
+        "invariant sync time signal warnings backoff authentication record work config cluster \
+         error metrics engine network metadata requests client producer admin consumer catalog",
     ),
     (
         "broker",
-        "os error principal tasks faults metadata_cache cluster_state configs metrics network authorizer replica_manager control_plane coordinator \
-         node kafka_apis broker simulation cluster config discovery internal security status telemetry",
+        "os error principal tasks faults metadata_cache cluster_state configs metrics network \
+         authorizer replica_manager control_plane coordinator node kafka_apis broker simulation \
+         cluster config discovery internal security status telemetry",
     ),
 ];
 
@@ -37,33 +42,43 @@ const ITEM_KEYWORDS: [&str; 7] = ["struct", "enum", "trait", "type", "fn", "cons
 /// # Errors
 /// If a file cannot be read or is not valid Rust.
 pub(crate) fn check(root: &Path, files: &[PathBuf], faults: &mut Vec<String>) -> Result<()> {
-    let is_root =
-        |folder: &Path| ["lib.rs", "main.rs"].iter().any(|name| root.join(folder).join(name).is_file());
+    let is_root = |folder: &Path| {
+        ["lib.rs", "main.rs"].iter().any(|name| root.join(folder).join(name).is_file())
+    };
     let mut crates: BTreeMap<&Path, Modules> = BTreeMap::new();
-    for file in files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs")) {
+    for file in
+        files.iter().filter(|file| file.extension().is_some_and(|extension| extension == "rs"))
+    {
         let folder = file.ancestors().find(|folder| is_root(folder));
-        let Some(folder) = folder.filter(|folder| !folder.iter().any(|part| part == "tests")) else {
+        let Some(folder) = folder.filter(|folder| !folder.iter().any(|part| part == "tests"))
+        else {
             continue;
         };
         let text = std::fs::read_to_string(root.join(file))
             .with_context(|| format!("cannot read {}", file.display()))?;
-        crates.entry(folder).or_default().add(module_of(file.strip_prefix(folder)?), &source::tokens(&text)?);
+        crates
+            .entry(folder)
+            .or_default()
+            .add(module_of(file.strip_prefix(folder)?), &source::tokens(&text)?);
     }
     for (folder, modules) in crates {
-        let order = ORDER.iter().filter(|(name, _)| folder == Path::new("crates").join(name).join("src"));
+        let order =
+            ORDER.iter().filter(|(name, _)| folder == Path::new("crates").join(name).join("src"));
         let order: Vec<&str> = order.flat_map(|(_, order)| order.split(' ')).collect();
         modules.check(&folder.to_string_lossy(), &order, faults);
     }
     Ok(())
 }
 
-/// The names from the root of the crate, for example `["network", "handshake"]`. A module is sorted before its inner modules.
+/// The names from the root of the crate, for example `["network", "handshake"]`. A module is sorted
+/// before its inner modules.
 type ModulePath = Vec<String>;
 
 /// The importing module and the imported one. They have the same parent.
 type Import = (String, String);
 
-/// The module path of a file: `network::handshake` for `network/handshake.rs`. `mod.rs`, `lib.rs` and `main.rs` stand for their folder.
+/// The module path of a file: `network::handshake` for `network/handshake.rs`. `mod.rs`, `lib.rs`
+/// and `main.rs` stand for their folder.
 fn module_of(file: &Path) -> ModulePath {
     let mut path: ModulePath =
         file.with_extension("").iter().map(|part| part.to_string_lossy().into_owned()).collect();
@@ -107,7 +122,10 @@ impl Modules {
                     read = 2;
                 }
                 TokenTree::Ident(ident) if *ident == "use" && !is_punct(rest.get(1), '<') => {
-                    read = rest.iter().position(|token| is_punct(Some(token), ';')).unwrap_or(rest.len());
+                    read = rest
+                        .iter()
+                        .position(|token| is_punct(Some(token), ';'))
+                        .unwrap_or(rest.len());
                     if !is_test {
                         self.use_tree(module, &[], &rest[1..read]);
                     }
@@ -116,14 +134,18 @@ impl Modules {
                     if let Some(TokenTree::Ident(name)) = rest.get(1) {
                         let inner = [&module[..], &[name.to_string()]].concat();
                         match rest.get(2) {
-                            Some(TokenTree::Group(body)) if !is_test => self.add(inner, &body.stream()),
+                            Some(TokenTree::Group(body)) if !is_test => {
+                                self.add(inner, &body.stream())
+                            }
                             _ if is_test => drop(self.tests.insert(inner)),
                             _ => {}
                         }
                         (read, is_test) = (3, false);
                     }
                 }
-                TokenTree::Ident(ident) if ["crate", "super"].iter().any(|start| ident == start) => {
+                TokenTree::Ident(ident)
+                    if ["crate", "super"].iter().any(|start| ident == start) =>
+                {
                     let path = path_at(rest);
                     // There are two colon tokens between two names.
                     read = (path.len() * 3).saturating_sub(2).max(1);
@@ -132,7 +154,9 @@ impl Modules {
                     }
                 }
                 TokenTree::Ident(ident) if ITEM_KEYWORDS.iter().any(|keyword| ident == keyword) => {
-                    self.items.extend(rest.get(1).map(|name| [&module[..], &[name.to_string()]].concat()));
+                    self.items.extend(
+                        rest.get(1).map(|name| [&module[..], &[name.to_string()]].concat()),
+                    );
                 }
                 TokenTree::Group(group) => {
                     if !is_test {
@@ -154,7 +178,8 @@ impl Modules {
         match tree.last() {
             Some(TokenTree::Punct(_)) => {
                 self.import(module, &path);
-                self.globs.extend(self.absolute(module, &path).map(|target| (module.clone(), target)));
+                self.globs
+                    .extend(self.absolute(module, &path).map(|target| (module.clone(), target)));
             }
             Some(TokenTree::Group(group)) => {
                 let tokens: Vec<TokenTree> = group.stream().into_iter().collect();
@@ -181,7 +206,8 @@ impl Modules {
         }
     }
 
-    /// The path from the root of the crate. A path that starts with another name is relative to the module, or belongs to another crate.
+    /// The path from the root of the crate. A path that starts with another name is relative to the
+    /// module, or belongs to another crate.
     fn absolute(&self, module: &ModulePath, path: &[String]) -> Option<ModulePath> {
         let first = path.first()?;
         let ups = path.iter().take_while(|name| *name == "super").count();
@@ -219,14 +245,17 @@ impl Modules {
         })
     }
 
-    /// Imports between sibling modules, including those of their inner modules. The value is an example.
+    /// Imports between sibling modules, including those of their inner modules. The value is an
+    /// example.
     fn siblings(&self) -> BTreeMap<Import, String> {
-        let is_test = |module: &ModulePath| (1..=module.len()).any(|len| self.tests.contains(&module[..len]));
+        let is_test =
+            |module: &ModulePath| (1..=module.len()).any(|len| self.tests.contains(&module[..len]));
         let imports = self.imports.iter().filter(|(module, _)| !is_test(module));
         imports
             .filter_map(|(module, item)| {
                 let home = self.home_of(item);
-                let common = module.iter().zip(&home).take_while(|(one, other)| one == other).count();
+                let common =
+                    module.iter().zip(&home).take_while(|(one, other)| one == other).count();
                 let pair = (module.get(..=common)?.join("::"), home.get(..=common)?.join("::"));
                 Some((pair, format!("{} uses {}", module.join("::"), item.join("::"))))
             })
@@ -236,9 +265,15 @@ impl Modules {
     fn check(&self, name: &str, order: &[&str], faults: &mut Vec<String>) {
         let place = |module: &str| order.iter().position(|listed| *listed == module);
         let mut imports = self.siblings();
-        for module in self.all.iter().filter(|module| module.len() == 1 && !self.tests.contains(*module)) {
+        for module in
+            self.all.iter().filter(|module| module.len() == 1 && !self.tests.contains(*module))
+        {
             if !order.is_empty() && place(&module[0]).is_none() {
-                faults.push(format!("{name}: the module {} is missing in ORDER: add it after all modules that it imports, in {THIS_FILE}", module[0]));
+                faults.push(format!(
+                    "{name}: the module {} is missing in ORDER: add it after all modules that it \
+                    imports, in {THIS_FILE}",
+                    module[0]
+                ));
             }
         }
         for ((from, to), example) in &imports {
@@ -253,7 +288,8 @@ impl Modules {
         while let Some(cycle) =
             imports.keys().filter_map(|first| cycle_from(first, &imports)).min_by_key(Vec::len)
         {
-            let examples: Vec<String> = cycle.iter().filter_map(|import| imports.remove(import)).collect();
+            let examples: Vec<String> =
+                cycle.iter().filter_map(|import| imports.remove(import)).collect();
             faults.push(format!("{name}: import cycle: {}", examples.join(", ")));
         }
     }
@@ -330,7 +366,8 @@ mod tests {
             "#[cfg(test)] mod tests; #[cfg(test)] mod inner { use crate::high::Thing; }",
             "#[cfg(test)] pub(crate) mod tests; #[cfg(test)] use crate::high::Thing;",
         ] {
-            let files = [("high.rs", ""), ("low.rs", low), ("low/tests.rs", "use crate::high::Thing;")];
+            let files =
+                [("high.rs", ""), ("low.rs", low), ("low/tests.rs", "use crate::high::Thing;")];
             assert!(violations(&files, &["low", "high"]).is_empty(), "{low}");
         }
     }
@@ -366,7 +403,8 @@ mod tests {
     fn module_that_is_missing_in_the_order_is_reported() {
         let faults = violations(&[("a.rs", ""), ("b.rs", "")], &["a"]);
         let wanted = format!(
-            "x: the module b is missing in ORDER: add it after all modules that it imports, in {THIS_FILE}"
+            "x: the module b is missing in ORDER: add it after all modules that it imports, in \
+             {THIS_FILE}"
         );
         assert_eq!(faults, [wanted]);
     }

@@ -26,7 +26,8 @@ const REGISTRIES: [&str; 5] = [
     concat!("<mir", "ror>"),
     concat!("<reposi", "tory>"),
 ];
-/// The project owns no account on a code host and no name in a registry. A stranger could serve anything under these names.
+/// The project owns no account on a code host and no name in a registry. A stranger could serve
+/// anything under these names.
 const FOREIGN_ADDRESSES: [&str; 8] = [
     concat!("github.com/", "milena"),
     concat!("crates.io/crates/", "milena"),
@@ -52,14 +53,19 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
         }
         let remote = line.replace(OWN_MAVEN_FOLDER, "");
         for registry in REGISTRIES.iter().filter(|registry| remote.contains(**registry)) {
-            faults.push(format!("{name}:{number}: name of a package registry or mirror ({registry})"));
+            faults.push(format!(
+                "{name}:{number}: name of a package registry or mirror ({registry})"
+            ));
         }
         for address in FOREIGN_ADDRESSES.iter().filter(|address| line.contains(**address)) {
-            faults.push(format!("{name}:{number}: `{address}` is not ours: use a path or a relative link"));
+            faults.push(format!(
+                "{name}:{number}: `{address}` is not ours: use a path or a relative link"
+            ));
         }
         let source = line.trim().strip_prefix("source = ").filter(|_| name.ends_with("Cargo.lock"));
-        if source.is_some_and(|source| source != "\"registry+https://github.com/rust-lang/crates.io-index\"")
-        {
+        if source.is_some_and(|source| {
+            source != "\"registry+https://github.com/rust-lang/crates.io-index\""
+        }) {
             faults.push(format!("{name}:{number}: dependency that is not from crates.io"));
         }
     }
@@ -72,7 +78,9 @@ pub(crate) fn check(name: &str, text: &str, faults: &mut Vec<String>) -> Result<
 fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
     let lines = text.lines().count();
     if lines > MAX_LINES && !is_generated(name, text) {
-        faults.push(format!("{name}: {lines} lines, but the limit is {MAX_LINES}: split the file by topic"));
+        faults.push(format!(
+            "{name}: {lines} lines, but the limit is {MAX_LINES}: split the file by topic"
+        ));
     }
     for (line, number) in text.lines().zip(1..) {
         for word in UNFINISHED.iter().filter(|word| contains_word(line, word)) {
@@ -86,31 +94,38 @@ fn check_rust(name: &str, text: &str, faults: &mut Vec<String>) -> Result<()> {
         match token {
             TokenTree::Ident(ident) if is_punct(tokens.get(1), '!') => {
                 let name_of_macro = ident.to_string();
-                if [concat!("to", "do"), concat!("unimple", "mented")].contains(&name_of_macro.as_str()) {
+                if [concat!("to", "do"), concat!("unimple", "mented")]
+                    .contains(&name_of_macro.as_str())
+                {
                     faults.push(format!("{name}:{line}: {name_of_macro}!: complete the code"));
                 }
             }
-            TokenTree::Group(group) if group.delimiter() == Delimiter::Bracket && is_punct(before, '#') => {
+            TokenTree::Group(group)
+                if group.delimiter() == Delimiter::Bracket && is_punct(before, '#') =>
+            {
                 let attribute = group.stream();
                 if attribute_name(&attribute).as_deref() == Some("ignore")
                     && attribute.into_iter().count() == 1
                 {
-                    faults
-                        .push(format!("{name}:{line}: ignored test without a reason: use #[ignore = \"…\"]"));
+                    faults.push(format!(
+                        "{name}:{line}: ignored test without a reason: use #[ignore = \"…\"]"
+                    ));
                 }
             }
             _ => {}
         }
     });
     sleeps(&tokens, Setting { test: is_test_file(name), virtual_time: false }, &mut |line| {
-        faults
-            .push(format!("{name}:{line}: sleep in a test: wait for the event itself, or use virtual time"));
+        faults.push(format!(
+            "{name}:{line}: sleep in a test: wait for the event itself, or use virtual time"
+        ));
     });
     Ok(())
 }
 
 fn is_test_file(name: &str) -> bool {
-    // The faults of `hard-worlds` and the delays of the proxy last for a time. Kafka has no event for some of its changes.
+    // The faults of `hard-worlds` and the delays of the proxy last for a time. Kafka has no event
+    // for some of its changes.
     let has_timed_faults =
         ["/hard_worlds/", "/proxy/", "/conversations/"].iter().any(|folder| name.contains(folder));
     let is_interop = name.starts_with("interop/") && !has_timed_faults;
@@ -128,7 +143,8 @@ fn contains_word(line: &str, word: &str) -> bool {
 #[derive(Clone, Copy)]
 struct Setting {
     test: bool,
-    /// Whether the test has `#[tokio::test(start_paused = true)]`. Sleeps are allowed there, because they take no real time.
+    /// Whether the test has `#[tokio::test(start_paused = true)]`. Sleeps are allowed there,
+    /// because they take no real time.
     virtual_time: bool,
 }
 
@@ -136,9 +152,12 @@ impl Setting {
     /// The context of an item with this attribute.
     fn with(self, attribute: &TokenStream) -> Self {
         let text = attribute.to_string();
-        let test =
-            attribute_name(attribute).as_deref() == Some("test") || text.replace(' ', "") == "cfg(test)";
-        Self { test: self.test || test, virtual_time: self.virtual_time || text.contains("start_paused") }
+        let test = attribute_name(attribute).as_deref() == Some("test")
+            || text.replace(' ', "") == "cfg(test)";
+        Self {
+            test: self.test || test,
+            virtual_time: self.virtual_time || text.contains("start_paused"),
+        }
     }
 }
 
@@ -149,7 +168,9 @@ fn sleeps(stream: &TokenStream, setting: Setting, report: &mut impl FnMut(usize)
     for (at, token) in tokens.iter().enumerate() {
         let before = at.checked_sub(1).and_then(|before| tokens.get(before));
         match token {
-            TokenTree::Group(group) if group.delimiter() == Delimiter::Bracket && is_punct(before, '#') => {
+            TokenTree::Group(group)
+                if group.delimiter() == Delimiter::Bracket && is_punct(before, '#') =>
+            {
                 item = item.with(&group.stream());
             }
             TokenTree::Group(group) => {
@@ -162,7 +183,8 @@ fn sleeps(stream: &TokenStream, setting: Setting, report: &mut impl FnMut(usize)
             TokenTree::Ident(ident) if *ident == "sleep" || *ident == "sleep_until" => {
                 let defined = matches!(before, Some(TokenTree::Ident(before)) if *before == "fn");
                 let method = is_punct(before, '.');
-                if item.test && !item.virtual_time && !defined && !method && is_call(&tokens[at..]) {
+                if item.test && !item.virtual_time && !defined && !method && is_call(&tokens[at..])
+                {
                     report(ident.span().start().line);
                 }
             }
@@ -183,7 +205,8 @@ mod tests {
 
     #[test]
     fn normal_code_is_accepted() {
-        let text = "/// A mastodon, XXXL.\nfn todo() { thread::sleep(d); }\n#[ignore = \"needs a disk\"] #[test] fn t() {}\n";
+        let text = "/// A mastodon, XXXL.\nfn todo() { thread::sleep(d); }\n#[ignore = \"needs a \
+            disk\"] #[test] fn t() {}\n";
         assert_eq!(faults("crates/a/src/lib.rs", text), Vec::<String>::new());
     }
 
@@ -224,7 +247,11 @@ mod tests {
                 "#[tokio::test] async fn f() { if x { tokio::time::sleep_until(d).await } }",
                 1,
             ),
-            ("crates/a/src/a.rs", "#[tokio::test(start_paused = true)] async fn f() { sleep(d).await }", 0),
+            (
+                "crates/a/src/a.rs",
+                "#[tokio::test(start_paused = true)] async fn f() { sleep(d).await }",
+                0,
+            ),
             ("crates/a/src/a.rs", "#[test] fn f() {} fn g() { sleep(d); }", 0),
             ("crates/a/src/a.rs", "#[cfg(test)] mod tests; fn g() { sleep(d); }", 0),
             ("crates/a/tests/a.rs", "fn g() { sleep(d); }", 1),

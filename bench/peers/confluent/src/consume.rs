@@ -1,4 +1,5 @@
-//! Reads a topic from its beginning. A group has `group.protocol=consumer`, the only one of this client.
+//! Reads a topic from its beginning. A group has `group.protocol=consumer`, the only one of this
+//! client.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,8 @@
 //! The programs for Confluent's Rust client. Arguments and output are those of Milena's programs.
 //!
-//! The sizes of batches and requests are those of the client's own performance test. Its consumer benchmark advises a larger
-//! max.poll.records for throughput. Values take the paths without a copy: `send` with slices, and `BytesDeserializer`.
+//! The sizes of batches and requests are those of the client's own performance test. Its consumer
+//! benchmark advises a larger max.poll.records for throughput. Values take the paths without a
+//! copy: `send` with slices, and `BytesDeserializer`.
 
 mod consume;
 mod produce;

@@ -17,7 +17,8 @@ use crate::{Settings, cpu_s};
 
 type BytesProducer = KafkaProducer<Vec<u8>, Vec<u8>>;
 
-/// At full speed, the clock is read once for this number of acknowledgements, as in Milena's program.
+/// At full speed, the clock is read once for this number of acknowledgements, as in Milena's
+/// program.
 const ACKS_PER_CLOCK_READ: u64 = 64;
 
 #[derive(clap::Args)]
@@ -69,11 +70,17 @@ fn build(settings: &Settings) -> BytesProducer {
     KafkaProducer::new(config, ByteArraySerializer::new(), ByteArraySerializer::new()).unwrap()
 }
 
-fn record<'a>(topic: &str, partition: Option<i32>, value: &'a [u8]) -> ProducerRecord<&'a [u8], &'a [u8]> {
+fn record<'a>(
+    topic: &str,
+    partition: Option<i32>,
+    value: &'a [u8],
+) -> ProducerRecord<&'a [u8], &'a [u8]> {
     ProducerRecord::with_partition_key(topic.to_owned(), partition, None, Some(value)).unwrap()
 }
 
-fn callback(done: impl FnOnce(Option<&Error>) + Send + Sync + 'static) -> Option<Box<dyn Callback>> {
+fn callback(
+    done: impl FnOnce(Option<&Error>) + Send + Sync + 'static,
+) -> Option<Box<dyn Callback>> {
     Some(Box::new(move |_: Option<&RecordMetadata>, error: Option<&Error>| done(error)))
 }
 
@@ -110,22 +117,30 @@ fn settings_of(args: &Args) -> Settings {
 }
 
 pub fn run(args: &Args, runtime: &Runtime) {
-    let values =
-        args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
+    let values = args
+        .values
+        .as_ref()
+        .map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     let producer = build(&settings_of(args));
     let (start, cpu_before) = (Instant::now(), cpu_s());
     let latencies = [(); 2].map(|()| Histogram::new(3).unwrap());
-    let outcomes: &Mutex<_> =
-        Box::leak(Box::new(Mutex::new(Outcomes { acknowledged: 0, errors: 0, now: start, latencies })));
+    let outcomes: &Mutex<_> = Box::leak(Box::new(Mutex::new(Outcomes {
+        acknowledged: 0,
+        errors: 0,
+        now: start,
+        latencies,
+    })));
     let (warm_at, is_paced) = (start + Duration::from_secs(args.warm_up), args.rate > 0);
     runtime.block_on(async {
         for (number, value) in (0..args.records).zip(values.chunks_exact(args.size).cycle()) {
-            // Tokio's timer would often sleep a millisecond too long. This thread runs no other task.
+            // Tokio's timer would often sleep a millisecond too long. This thread runs no other
+            // task.
             if let Some(due) = (number * 1_000).checked_div(args.rate) {
                 std::thread::sleep(Duration::from_millis(due).saturating_sub(start.elapsed()));
             }
             let partition = number.checked_rem(args.partitions).map(|id| id as i32);
-            let (sent_at, is_sick) = (Instant::now(), partition.is_some_and(|id| args.sick.contains(&id)));
+            let (sent_at, is_sick) =
+                (Instant::now(), partition.is_some_and(|id| args.sick.contains(&id)));
             let done = callback(move |error| {
                 let outcomes = &mut *outcomes.lock().unwrap();
                 if let Some(error) = error {
@@ -149,8 +164,10 @@ pub fn run(args: &Args, runtime: &Runtime) {
     });
     runtime.block_on(producer.flush()).unwrap();
     let (wall_s, cpu_s) = (start.elapsed().as_secs_f64(), cpu_s() - cpu_before);
-    let Outcomes { acknowledged, errors, latencies: [healthy, sick], .. } = &*outcomes.lock().unwrap();
-    let [p50, p99, p999, max] = [0.5, 0.99, 0.999, 1.0].map(|at| healthy.value_at_quantile(at) as f64 / 1e3);
+    let Outcomes { acknowledged, errors, latencies: [healthy, sick], .. } =
+        &*outcomes.lock().unwrap();
+    let [p50, p99, p999, max] =
+        [0.5, 0.99, 0.999, 1.0].map(|at| healthy.value_at_quantile(at) as f64 / 1e3);
     println!("sick: max={} ms", sick.max() as f64 / 1e3);
     println!(
         r#"{{"ok":{acknowledged},"err":{errors},"wall_s":{wall_s},"rec_per_s":{},"cpu_us_per_rec":{},"p50_ms":{p50},"p99_ms":{p99},"p999_ms":{p999},"max_ms":{max}}}"#,
@@ -161,14 +178,17 @@ pub fn run(args: &Args, runtime: &Runtime) {
 }
 
 pub async fn two_loops(bootstrap: &str, topic: &str, seconds: u64, rate: u64, size: usize) {
-    let (producer, value, start) = (build(&Settings::new(bootstrap, None)), vec![b'x'; size], Instant::now());
+    let (producer, value, start) =
+        (build(&Settings::new(bootstrap, None)), vec![b'x'; size], Instant::now());
     let send = async |partitions: &[i32], rate| {
-        let acknowledged: &[AtomicU64] = (0..seconds).map(|_| AtomicU64::new(0)).collect::<Vec<_>>().leak();
+        let acknowledged: &[AtomicU64] =
+            (0..seconds).map(|_| AtomicU64::new(0)).collect::<Vec<_>>().leak();
         let sending = async {
             for (number, partition) in (0..).zip(partitions.iter().cycle()) {
                 pace(start, number, rate).await;
                 let done = callback(move |error| {
-                    if let (None, Some(count)) = (error, acknowledged.get(start.elapsed().as_secs() as usize))
+                    if let (None, Some(count)) =
+                        (error, acknowledged.get(start.elapsed().as_secs() as usize))
                     {
                         count.fetch_add(1, Ordering::Relaxed);
                     }

@@ -55,8 +55,10 @@ fn cpu_and_memory() -> (f64, i64) {
 async fn main() {
     let args = Args::parse();
     let args: &'static Args = Box::leak(Box::new(args));
-    let values =
-        args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
+    let values = args
+        .values
+        .as_ref()
+        .map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     // The other clients connect within the measured time too.
     let started_at = Instant::now();
     let (cpu_before, _) = cpu_and_memory();
@@ -68,7 +70,8 @@ async fn main() {
     let mut builder = kafka.producer();
     if !args.defaults {
         let batch_bytes = if args.rate == 0 && args.partitions == 0 { 256 << 10 } else { 16 << 10 };
-        builder = builder.batch_size(args.batch_bytes.unwrap_or(batch_bytes)).buffer_memory(64 << 20);
+        builder =
+            builder.batch_size(args.batch_bytes.unwrap_or(batch_bytes)).buffer_memory(64 << 20);
     }
     let producer = builder
         .linger(Duration::from_millis(args.linger))
@@ -135,7 +138,8 @@ async fn main() {
             let due = Duration::from_millis(i * 1_000 / args.rate);
             let e = started_at.elapsed();
             if due > e {
-                // Tokio's timer would often sleep a millisecond too long. This thread runs no other task.
+                // Tokio's timer would often sleep a millisecond too long. This thread runs no other
+                // task.
                 std::thread::sleep(due - e);
             }
         }

@@ -2,15 +2,15 @@
 
 use clap::Parser;
 use hdrhistogram::Histogram;
+use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::producer::{
     BaseRecord, DeliveryResult, FutureProducer, FutureRecord, ProducerContext, ThreadedProducer,
 };
-use rdkafka::ClientContext;
 use std::sync::{
-    atomic::{AtomicU64, Ordering},
     Arc, Mutex,
+    atomic::{AtomicU64, Ordering},
 };
 use std::time::{Duration, Instant};
 
@@ -94,7 +94,8 @@ fn cpu() -> f64 {
     }
 }
 
-/// Sleeps until the millisecond in which the record with this number is due. A rate of 0 means full speed.
+/// Sleeps until the millisecond in which the record with this number is due. A rate of 0 means full
+/// speed.
 fn pace(start: Instant, number: u64, rate: u64) {
     let Some(due) = (number * 1_000).checked_div(rate) else { return };
     if let Some(time) = Duration::from_millis(due).checked_sub(start.elapsed()) {
@@ -143,12 +144,15 @@ fn main() {
         c.set("batch.size", bytes);
     }
     if let Some(timeout) = &args.timeout {
-        for key in ["request.timeout.ms", "socket.timeout.ms", "socket.connection.setup.timeout.ms"] {
+        for key in ["request.timeout.ms", "socket.timeout.ms", "socket.connection.setup.timeout.ms"]
+        {
             c.set(key, timeout);
         }
     }
-    let values =
-        args.values.as_ref().map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
+    let values = args
+        .values
+        .as_ref()
+        .map_or_else(|| vec![b'x'; args.size], |path| std::fs::read(path).unwrap());
     if args.mode == "callback" {
         let ok = Arc::new(AtomicU64::new(0));
         let err = Arc::new(AtomicU64::new(0));
@@ -193,7 +197,15 @@ fn main() {
         while ok.load(Ordering::Relaxed) + err.load(Ordering::Relaxed) < args.records {
             std::thread::sleep(Duration::from_millis(1));
         }
-        report("librdkafka-sick-partitions", &args, 0, 0, 1.0, 0.0, &sick_latencies.lock().unwrap());
+        report(
+            "librdkafka-sick-partitions",
+            &args,
+            0,
+            0,
+            1.0,
+            0.0,
+            &sick_latencies.lock().unwrap(),
+        );
         report(
             "librdkafka-callback",
             &args,
@@ -204,7 +216,11 @@ fn main() {
             &h.lock().unwrap(),
         );
     } else {
-        let rt = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let rt = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap();
         rt.block_on(async {
             let p: FutureProducer = c.create().unwrap();
             let t = Instant::now();

@@ -1,5 +1,5 @@
-//! Reads a topic from its beginning with Milena, with or without a group, and prints a line of results. Arguments and output are the same
-//! as those of the other clients' programs.
+//! Reads a topic from its beginning with Milena, with or without a group, and prints a line of
+//! results. Arguments and output are the same as those of the other clients' programs.
 
 use std::time::Instant;
 
@@ -56,8 +56,10 @@ async fn main() -> Result<()> {
 async fn run(args: &Args) -> Result<[u64; 2]> {
     let builder = Consumer::builder(&args.bootstrap);
     if let Some(group) = &args.group {
-        let builder =
-            args.set.iter().fold(builder.group(group), |builder, (key, value)| builder.set(key, value));
+        let builder = args
+            .set
+            .iter()
+            .fold(builder.group(group), |builder, (key, value)| builder.set(key, value));
         let mut consumer = builder.auto_offset_reset(OffsetReset::Earliest).build()?;
         consumer.subscribe([&args.topic])?;
         if args.batches {

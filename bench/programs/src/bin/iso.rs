@@ -1,6 +1,7 @@
-//! Sends with two loops that share a producer: one for the healthy partitions (1, 2, 4, 5), and one for the partitions of a
-//! leader that will fail (0, 3). Prints the number of acknowledgements of each loop for each second. Arguments and output are the
-//! same as those of the other clients' programs: BOOTSTRAP TOPIC SECONDS RATE SIZE. The producer has its default settings.
+//! Sends with two loops that share a producer: one for the healthy partitions (1, 2, 4, 5), and one
+//! for the partitions of a leader that will fail (0, 3). Prints the number of acknowledgements of
+//! each loop for each second. Arguments and output are the same as those of the other clients'
+//! programs: BOOTSTRAP TOPIC SECONDS RATE SIZE. The producer has its default settings.
 
 use std::fmt::Display;
 use std::time::{Duration, Instant};
@@ -52,8 +53,10 @@ impl Sink for Seconds {
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().context("a tokio runtime")?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("a tokio runtime")?;
     runtime.block_on(run(&args))
 }
 
@@ -83,10 +86,17 @@ async fn run(args: &Args) -> Result<()> {
 }
 
 /// Sends to `partitions` in turn, until the end of the run.
-async fn send(args: &Args, producer: &Producer, start: Instant, partitions: &[i32], rate: u64) -> Seconds {
+async fn send(
+    args: &Args,
+    producer: &Producer,
+    start: Instant,
+    partitions: &[i32],
+    rate: u64,
+) -> Seconds {
     let end = start + Duration::from_secs(args.seconds);
     let acknowledged = vec![0; usize::try_from(args.seconds).unwrap_or(0)];
-    let mut observer = Observer::new(start, Seconds { acknowledged, longest_wait_nanos: 0, errors: 0 });
+    let mut observer =
+        Observer::new(start, Seconds { acknowledged, longest_wait_nanos: 0, errors: 0 });
     let payload = vec![b'x'; args.size];
     for (number, partition) in (0u64..).zip(partitions.iter().cycle()) {
         let due = start + Duration::from_nanos(number * 1_000_000_000 / rate.max(1));

@@ -1,6 +1,7 @@
-//! Sends records with Milena at full speed or at a given rate, and prints a line of results. Arguments and output are the same as
-//! those of the other clients' programs. One task sends the records and measures the latency of each. Each value starts with the
-//! record's number as eight bytes in big-endian order, so that the records can be checked after reading them back.
+//! Sends records with Milena at full speed or at a given rate, and prints a line of results.
+//! Arguments and output are the same as those of the other clients' programs. One task sends the
+//! records and measures the latency of each. Each value starts with the record's number as eight
+//! bytes in big-endian order, so that the records can be checked after reading them back.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -12,11 +13,12 @@ use hdrhistogram::Histogram;
 use milena::{Delivery, Producer, Record};
 use milena_bench_programs::{Observer, Pacer, Sink, Usage, property};
 
-/// At full speed, results are checked after this number of sends. The latencies are then accurate to some ten
-/// microseconds.
+/// At full speed, results are checked after this number of sends. The latencies are then accurate
+/// to some ten microseconds.
 const SENDS_PER_CHECK: u64 = 64;
 
-/// The largest latency that the histogram can store, in microseconds. It is longer than any timeout.
+/// The largest latency that the histogram can store, in microseconds. It is longer than any
+/// timeout.
 const LATENCY_MAX_MICROS: u64 = 600_000_000;
 
 /// Makes the keys of consecutive records differ, like in the other clients' programs.
@@ -80,12 +82,19 @@ async fn main() -> Result<()> {
     Ok(producer.close(Duration::from_secs(10)).await?)
 }
 
-async fn send(args: &Args, producer: &Producer, values: &[u8], start: Instant) -> Result<Latencies> {
-    let (mut payload, mut values) = (vec![b'x'; args.size], values.chunks_exact(args.size.max(1)).cycle());
+async fn send(
+    args: &Args,
+    producer: &Producer,
+    values: &[u8],
+    start: Instant,
+) -> Result<Latencies> {
+    let (mut payload, mut values) =
+        (vec![b'x'; args.size], values.chunks_exact(args.size.max(1)).cycle());
     let mut observer = Observer::new(start, Latencies::new(args)?);
     let pacer = Pacer::new(start, args.rate)?;
     let start_millis =
-        SystemTime::now().duration_since(UNIX_EPOCH).context("a clock before 1970")?.as_millis() as i64;
+        SystemTime::now().duration_since(UNIX_EPOCH).context("a clock before 1970")?.as_millis()
+            as i64;
     for number in 0..args.records {
         if let Some(time) = pacer.time_until(number) {
             observer.observe_while(pacer.sleep(time)).await?;
@@ -151,7 +160,8 @@ impl Sink for Latencies {
 
 impl Latencies {
     fn new(args: &Args) -> Result<Self> {
-        let histogram = || Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).context("a histogram");
+        let histogram =
+            || Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3).context("a histogram");
         Ok(Self {
             sick: args.sick.iter().filter_map(|partition| partition.parse().ok()).collect(),
             healthy_ones: histogram()?,

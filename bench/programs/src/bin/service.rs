@@ -1,5 +1,6 @@
-//! Sends records as a service does: with a key and headers, from many tasks that each await their record, or at a fixed rate. Arguments and
-//! output are the same as those of the other clients' programs.
+//! Sends records as a service does: with a key and headers, from many tasks that each await their
+//! record, or at a fixed rate. Arguments and output are the same as those of the other clients'
+//! programs.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -16,7 +17,10 @@ use tokio::task::JoinSet;
 
 const KEYS: usize = 100_003;
 const HEADERS: [Header<'static>; 2] = [
-    Header { key: "traceparent", value: Some(b"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01") },
+    Header {
+        key: "traceparent",
+        value: Some(b"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"),
+    },
     Header { key: "content-type", value: Some(b"application/json") },
 ];
 
@@ -43,7 +47,8 @@ struct Args {
     /// The tasks use `send_and_wait`.
     #[arg(long)]
     no_linger: bool,
-    /// Sends this number of records a second from one task, which does not wait for them. The latencies of the first second do not count.
+    /// Sends this number of records a second from one task, which does not wait for them. The
+    /// latencies of the first second do not count.
     #[arg(long)]
     rate: Option<u64>,
     /// A property of the producer, key=value.
@@ -127,7 +132,8 @@ impl Service {
         Ok(latencies)
     }
 
-    /// Sends all records, and returns their latencies. A result is noticed only after the earlier ones, which can only make it look later.
+    /// Sends all records, and returns their latencies. A result is noticed only after the earlier
+    /// ones, which can only make it look later.
     async fn send_at_rate(&self, start: Instant, rate: u64) -> Result<Vec<Duration>> {
         let pacer = Pacer::new(start, rate)?;
         let mut deliveries = Deliveries::new();

@@ -1,5 +1,5 @@
-//! Copies a topic to PostgreSQL with a batch handler, and prints a line of results. Arguments and output are the same as those of
-//! librdkafka's program.
+//! Copies a topic to PostgreSQL with a batch handler, and prints a line of results. Arguments and
+//! output are the same as those of librdkafka's program.
 
 #[path = "../../../peers/librdkafka/src/bin/sink/table.rs"]
 mod table;
@@ -57,5 +57,7 @@ async fn main() -> Result<()> {
         Ok(())
     })
     .await?;
-    Ok(table.print_results(start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s).await?)
+    Ok(table
+        .print_results(start.elapsed().as_secs_f64(), Usage::now().cpu_s - before.cpu_s)
+        .await?)
 }

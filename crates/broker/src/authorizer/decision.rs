@@ -1,4 +1,5 @@
-//! The resources that requests act on, and Kafka's rules for their ACLs (`StandardAuthorizerData.authorize`).
+//! The resources that requests act on, and Kafka's rules for their ACLs
+//! (`StandardAuthorizerData.authorize`).
 
 use std::fmt;
 use std::net::IpAddr;
@@ -33,7 +34,9 @@ impl<'a> AclQuery<'a> {
         let (mut has_acls, mut is_allowed) = (false, false);
         for acls in self.acls.of_resource(resource.resource_type(), resource.name()) {
             has_acls = true;
-            for acl in acls.of_client(self.principal, self.address).filter(|acl| covers(acl, operation)) {
+            for acl in
+                acls.of_client(self.principal, self.address).filter(|acl| covers(acl, operation))
+            {
                 if acl.permission != AclPermission::Allow {
                     return Err(DenyingRule::Acl(acl));
                 }
@@ -47,7 +50,8 @@ impl<'a> AclQuery<'a> {
         }
     }
 
-    /// Whether the operation is allowed for some topic name (KIP-679). Kafka: `Authorizer.authorizeByResourceType`.
+    /// Whether the operation is allowed for some topic name (KIP-679). Kafka:
+    /// `Authorizer.authorizeByResourceType`.
     pub(super) fn allows_on_any_topic(&self, operation: AclOperation) -> bool {
         // No topic has this character, so a name that ends with it has no literal ACL.
         const OTHER_NAME: &str = "\0";
@@ -121,18 +125,26 @@ impl<'a> Resource<'a> {
     pub(super) fn supported_operations(self) -> &'static [AclOperation] {
         use AclOperation::*;
         match self {
-            Self::Topic(_) => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
+            Self::Topic(_) => {
+                &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs]
+            }
             Self::Group(_) => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
             Self::TransactionalId(_) => &[Write, Describe, TwoPhaseCommit],
-            Self::Cluster => {
-                &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite]
-            }
+            Self::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
         }
     }
 }
 
-/// Formats a resource for the log. The client chooses the name, so it is shortened and escaped. Otherwise a client could flood the log or
-/// forge entries.
+/// Formats a resource for the log. The client chooses the name, so it is shortened and escaped.
+/// Otherwise a client could flood the log or forge entries.
 impl fmt::Display for Resource<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const LONGEST_TOPIC_NAME: usize = 249;

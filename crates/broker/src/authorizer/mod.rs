@@ -1,6 +1,7 @@
 //! Decides which operations a client may perform. Kafka: `StandardAuthorizer`, `AuthHelper`.
 //!
-//! Start with [`Rights`], with which each request is checked. It applies the pure rules of `decision`.
+//! Start with [`Rights`], with which each request is checked. It applies the pure rules of
+//! `decision`.
 
 mod decision;
 mod rights;

@@ -25,19 +25,33 @@ impl Authorizer {
     pub(crate) fn new(config: AuthorizerConfig, configs: SharedConfigs) -> Arc<Self> {
         if !config.enabled && !configs.load().acls.all().is_empty() {
             tracing::warn!(
-                "the cluster has ACLs, but authorizer.class.name is not set: the ACLs are not enforced"
+                "the cluster has ACLs, but authorizer.class.name is not set: the ACLs are not \
+                 enforced"
             );
         }
         Arc::new(Self { config, configs, denials: PeerLog::new() })
     }
 
-    /// Checks that an inter-broker request really comes from a broker. This applies even without an authorizer, and no ACL can allow such a
-    /// request to a client.
-    pub(crate) fn authorize_broker(&self, session: &ConnectionSession, api: ApiKey) -> Result<(), ErrorCode> {
-        let ConnectionSession { principal, address, is_broker: false, .. } = session else { return Ok(()) };
-        let denied =
-            Denied { principal, operation: AclOperation::ClusterAction, resource: Resource::Cluster };
-        self.log_denial(denied, address.ip(), &format_args!("only brokers may send {}", api.name()));
+    /// Checks that an inter-broker request really comes from a broker. This applies even without an
+    /// authorizer, and no ACL can allow such a request to a client.
+    pub(crate) fn authorize_broker(
+        &self,
+        session: &ConnectionSession,
+        api: ApiKey,
+    ) -> Result<(), ErrorCode> {
+        let ConnectionSession { principal, address, is_broker: false, .. } = session else {
+            return Ok(());
+        };
+        let denied = Denied {
+            principal,
+            operation: AclOperation::ClusterAction,
+            resource: Resource::Cluster,
+        };
+        self.log_denial(
+            denied,
+            address.ip(),
+            &format_args!("only brokers may send {}", api.name()),
+        );
         Err(denied.code())
     }
 
@@ -55,7 +69,8 @@ impl Authorizer {
     }
 
     pub(crate) fn rights_of(self: &Arc<Self>, session: &ConnectionSession) -> Rights {
-        let is_super_user = || self.config.super_users.iter().any(|user| user == session.principal.as_str());
+        let is_super_user =
+            || self.config.super_users.iter().any(|user| user == session.principal.as_str());
         if !self.config.enabled || session.is_broker || is_super_user() {
             return Rights::UNRESTRICTED;
         }
@@ -75,7 +90,8 @@ struct RestrictedClient {
     address: IpAddr,
 }
 
-/// The name of a resource that has passed [`Rights::authorize`]. A request can find a partition only with one.
+/// The name of a resource that has passed [`Rights::authorize`]. A request can find a partition
+/// only with one.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Authorized<'a>(&'a str);
 
@@ -106,9 +122,12 @@ impl Rights {
         })
     }
 
-    /// Checks an operation without logging a denial. Use it to filter a list, or when another permission would also be enough.
+    /// Checks an operation without logging a denial. Use it to filter a list, or when another
+    /// permission would also be enough.
     pub(crate) fn allows(&self, operation: AclOperation, resource: Resource<'_>) -> bool {
-        self.0.as_ref().is_none_or(|client| client.query(|query| query.decide(operation, resource).is_ok()))
+        self.0
+            .as_ref()
+            .is_none_or(|client| client.query(|query| query.decide(operation, resource).is_ok()))
     }
 
     pub(crate) fn can_describe_topic(&self, topic: &str) -> bool {
@@ -116,7 +135,9 @@ impl Rights {
     }
 
     pub(crate) fn allows_on_any_topic(&self, operation: AclOperation) -> bool {
-        self.0.as_ref().is_none_or(|client| client.query(|query| query.allows_on_any_topic(operation)))
+        self.0
+            .as_ref()
+            .is_none_or(|client| client.query(|query| query.allows_on_any_topic(operation)))
     }
 
     /// Checks for CREATE on the cluster or on the topic.
@@ -127,7 +148,8 @@ impl Rights {
         self.authorize(AclOperation::Create, Resource::Topic(topic)).map(drop)
     }
 
-    /// Returns the field `authorized_operations` of a response: one bit for the code of each allowed operation (KIP-430).
+    /// Returns the field `authorized_operations` of a response: one bit for the code of each
+    /// allowed operation (KIP-430).
     pub(crate) fn authorized_operations(&self, is_requested: bool, resource: Resource<'_>) -> i32 {
         if !is_requested {
             return i32::MIN;
@@ -135,8 +157,10 @@ impl Rights {
         if !self.allows(AclOperation::Describe, resource) {
             return 0;
         }
-        let allowed =
-            resource.supported_operations().iter().filter(|operation| self.allows(**operation, resource));
+        let allowed = resource
+            .supported_operations()
+            .iter()
+            .filter(|operation| self.allows(**operation, resource));
         allowed.map(|operation| 1 << operation.code()).sum()
     }
 
@@ -177,6 +201,10 @@ impl From<Denied<'_>> for ErrorCode {
 
 impl fmt::Display for Denied<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} lacks the {} permission on {}.", self.principal, self.operation, self.resource)
+        write!(
+            f,
+            "{} lacks the {} permission on {}.",
+            self.principal, self.operation, self.resource
+        )
     }
 }

@@ -21,11 +21,15 @@ fn authorizer(acls: &[AclBinding], allow_everyone_if_no_acl_found: bool) -> Arc<
     acls.iter().for_each(|acl| settings.add_acl(acl));
     configs.publish(1, Arc::default(), &settings);
     let super_users = vec!["User:admin".to_owned()];
-    Authorizer::new(AuthorizerConfig { enabled: true, super_users, allow_everyone_if_no_acl_found }, configs)
+    Authorizer::new(
+        AuthorizerConfig { enabled: true, super_users, allow_everyone_if_no_acl_found },
+        configs,
+    )
 }
 
 fn session(user: &str, address: &str) -> ConnectionSession {
-    let anonymous = ConnectionSession::anonymous(SocketAddr::new(address.parse().unwrap(), 1), "L".into());
+    let anonymous =
+        ConnectionSession::anonymous(SocketAddr::new(address.parse().unwrap(), 1), "L".into());
     ConnectionSession { principal: Principal::user(user), ..anonymous }
 }
 
@@ -67,7 +71,8 @@ fn security_44_super_user_ignores_a_deny() {
 
 #[test]
 fn security_44_any_acl_closes_an_open_resource() {
-    let bob = authorizer(&[deny(Write, "a"), allow(Alter, "b…")], true).rights_of(&session("bob", "::1"));
+    let bob =
+        authorizer(&[deny(Write, "a"), allow(Alter, "b…")], true).rights_of(&session("bob", "::1"));
     assert_eq!(["a", "bc", "ab"].map(|name| bob.allows(Read, Topic(name))), [false, false, true]);
     assert!(bob.allows(Read, Group("a")));
 }
@@ -92,8 +97,9 @@ fn security_45_names_match_whole_by_prefix_or_by_star() {
 
 #[test]
 fn security_45_principal_matches_whole_or_by_star() {
-    let matches =
-        |principal| alice(&[AclBinding::allow(principal, Read, topics("t"))]).allows(Read, Topic("t"));
+    let matches = |principal| {
+        alice(&[AclBinding::allow(principal, Read, topics("t"))]).allows(Read, Topic("t"))
+    };
     assert!([ALICE, "User:*"].into_iter().all(matches));
     assert!(!["User:Alice", "User:al*", "Group:alice", "Group:*"].into_iter().any(matches));
 }
@@ -111,7 +117,8 @@ fn security_45_host_matches_by_address_or_block() {
         ("0.0.0.0/0", "::1", false),
         ("localhost", "127.0.0.1", false),
     ] {
-        let rights = authorizer(&[allow(Read, "t").host(host)], false).rights_of(&session("alice", address));
+        let rights =
+            authorizer(&[allow(Read, "t").host(host)], false).rights_of(&session("alice", address));
         assert_eq!(rights.allows(Read, Topic("t")), matches, "{host} {address}");
     }
 }
@@ -126,7 +133,8 @@ fn security_46_only_an_allow_implies_other_operations() {
         (AlterConfigs, DescribeConfigs),
     ];
     for &named in AclOperation::VALUES {
-        let (allowed, denied) = (alice(&[allow(named, "t")]), alice(&[allow(All, "*"), deny(named, "t")]));
+        let (allowed, denied) =
+            (alice(&[allow(named, "t")]), alice(&[allow(All, "*"), deny(named, "t")]));
         for &asked in AclOperation::VALUES {
             let is_named = named == All || named == asked;
             assert_eq!(
@@ -178,19 +186,27 @@ fn authorize_benchmark() {
     ];
     for (layout, pattern) in layouts {
         for count in [10, 10_000] {
-            let acl =
-                |number| AclBinding::allow(format!("User:app-{number}"), Write, topics(&pattern(number)));
+            let acl = |number| {
+                AclBinding::allow(format!("User:app-{number}"), Write, topics(&pattern(number)))
+            };
             let authorizer = authorizer(&(0..count).map(acl).collect::<Vec<_>>(), false);
             let request = |number| {
-                (session(&format!("app-{number}"), "10.1.2.3"), pattern(number).replace('…', "orders"))
+                (
+                    session(&format!("app-{number}"), "10.1.2.3"),
+                    pattern(number).replace('…', "orders"),
+                )
             };
-            let requests: Vec<_> = (0..count).map(|number| request(number * 7_919 % count)).collect();
+            let requests: Vec<_> =
+                (0..count).map(|number| request(number * 7_919 % count)).collect();
             let [allowed, denied] = [Write, Read].map(|operation| {
                 let mut rounds = [(); 7].map(|()| {
                     let started = Instant::now();
                     for (session, topic) in requests.iter().cycle().take(CHECKS) {
                         let rights = authorizer.rights_of(black_box(session));
-                        assert_eq!(rights.authorize(operation, Topic(topic)).is_ok(), operation == Write);
+                        assert_eq!(
+                            rights.authorize(operation, Topic(topic)).is_ok(),
+                            operation == Write
+                        );
                     }
                     started.elapsed() / CHECKS as u32
                 });

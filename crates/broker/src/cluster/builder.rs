@@ -15,11 +15,14 @@ use tokio::runtime::Handle;
 use super::runtime::ClusterRuntime;
 use super::secured::{SECURED_FILES, SecuredSetup, create_private_dir};
 use super::{
-    BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, ServiceSpec, check_data_dir, count_brokers,
+    BROKER_DIR, ClusterError, EmbeddedCluster, PreparedCluster, ServiceSpec, check_data_dir,
+    count_brokers,
 };
 use crate::broker::{check_owner, lock_with_retries};
 use crate::configs::{ListenerConfig, SecurityConfig, warn_of_ignored_settings};
-use crate::control_plane::registry::{CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore};
+use crate::control_plane::registry::{
+    CLUSTER_REGISTRY_FILE, ClusterRegistry, RegistryConfig, RegistryStore,
+};
 use crate::node::{DataDir, apply_remembered_settings, to_broker_error};
 use crate::tasks::blocking;
 use crate::tasks::open_files::{log_files, max_connections_of};
@@ -27,17 +30,20 @@ use crate::{BrokerConfig, BrokerError};
 
 /// The listener for requests between brokers, including the controller's.
 const INTERNAL: &str = "INTERNAL";
-/// A prefix that is added to the internal listener's name as often as necessary to avoid a clash with the names in `listeners`.
+/// A prefix that is added to the internal listener's name as often as necessary to avoid a clash
+/// with the names in `listeners`.
 const INTERNAL_PREFIX: &str = "MILENA_";
 /// See [`EmbeddedClusterBuilder::tool_listener`].
 const TOOLS: &str = "MILENA_TOOLS";
 
-/// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay heartbeats. Here they cannot, and a test that
-/// kills a broker waits for this timeout. 1 s still allows for three missed heartbeats on a busy machine.
+/// Default session timeout. Kafka uses 9 s, because networks and garbage collection can delay
+/// heartbeats. Here they cannot, and a test that kills a broker waits for this timeout. 1 s still
+/// allows for three missed heartbeats on a busy machine.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The largest cluster that can be started. Each broker knows all others, so memory and start time grow with the square of their number:
-/// 100 brokers use 70 MB and start in 3 s, 300 use 1.2 GB and start in 40 s.
+/// The largest cluster that can be started. Each broker knows all others, so memory and start time
+/// grow with the square of their number: 100 brokers use 70 MB and start in 3 s, 300 use 1.2 GB and
+/// start in 40 s.
 const MAX_BROKERS: i32 = 100;
 
 type Configure = Box<dyn Fn(&mut BrokerConfig) -> Result<(), BrokerError> + Send + Sync>;
@@ -105,28 +111,32 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Stores all data in `dir`, which is created if it does not exist, and not deleted at the end. A cluster that starts on the directory
-    /// of an earlier one continues with its data and its [retention](BrokerConfig#retention), on other ports.
+    /// Stores all data in `dir`, which is created if it does not exist, and not deleted at the end.
+    /// A cluster that starts on the directory of an earlier one continues with its data and its
+    /// [retention](BrokerConfig#retention), on other ports.
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(dir.into());
         self
     }
 
-    /// Stores all data in memory. A broker that is killed and restarted keeps its files, as after kill −9.
+    /// Stores all data in memory. A broker that is killed and restarted keeps its files, as after
+    /// kill −9.
     pub fn memory(mut self) -> Self {
         self.data_dir = None;
         self
     }
 
-    /// Sets `broker.session.timeout.ms`: how long a killed broker counts as alive and keeps its leaderships. Default: 1 s (Kafka: 9 s),
-    /// because no network delays the heartbeats within one process.
+    /// Sets `broker.session.timeout.ms`: how long a killed broker counts as alive and keeps its
+    /// leaderships. Default: 1 s (Kafka: 9 s), because no network delays the heartbeats within one
+    /// process.
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
         self.session_timeout = timeout;
         self
     }
 
-    /// Sets the address for clients of the first broker. Each further broker uses the next port; with port 0, the system chooses all ports.
-    /// Default: port 0 on 127.0.0.1. Brokers always communicate with each other on 127.0.0.1.
+    /// Sets the address for clients of the first broker. Each further broker uses the next port;
+    /// with port 0, the system chooses all ports. Default: port 0 on 127.0.0.1. Brokers always
+    /// communicate with each other on 127.0.0.1.
     pub fn listen(mut self, first: SocketAddr) -> Self {
         self.listen = first;
         self
@@ -142,11 +152,13 @@ impl EmbeddedClusterBuilder {
     ///
     /// - a throw-away CA, and a certificate for localhost, 127.0.0.1, ::1 and the advertised host;
     /// - the super user `admin`, for [`admin_config`](EmbeddedCluster::admin_config);
-    /// - the user `client`, for [`client_config`](EmbeddedCluster::client_config). Its ACLs let it create, write and read all topics,
-    ///   with any group and transactional id. It cannot delete topics, or change settings, ACLs and users.
+    /// - the user `client`, for [`client_config`](EmbeddedCluster::client_config). Its ACLs let it
+    ///   create, write and read all topics, with any group and transactional id. It cannot delete
+    ///   topics, or change settings, ACLs and users.
     ///
-    /// The passwords are random, and work with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. A [`data_dir`](Self::data_dir) gets `ca.pem`, and
-    /// `admin.properties` and `client.properties` for Java's tools and `milena -F`, which only their owner can read. Later starts on this
+    /// The passwords are random, and work with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN. A
+    /// [`data_dir`](Self::data_dir) gets `ca.pem`, and `admin.properties` and `client.properties`
+    /// for Java's tools and `milena -F`, which only their owner can read. Later starts on this
     /// directory are secured in the same way, even without this call.
     ///
     /// The start fails if a setting adds a listener without SASL_SSL, or turns the authorizer off.
@@ -155,19 +167,22 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Gives each broker a second listener, for the tools with which a test prepares or inspects the cluster. It has the IP address and the
-    /// security protocol of the first one, and [`tool_bootstrap`](EmbeddedCluster::tool_bootstrap) returns its addresses.
+    /// Gives each broker a second listener, for the tools with which a test prepares or inspects
+    /// the cluster. It has the IP address and the security protocol of the first one, and
+    /// [`tool_bootstrap`](EmbeddedCluster::tool_bootstrap) returns its addresses.
     ///
-    /// The journal does not record the clients of this listener, and no intercept hits them. So scenarios and reports never take a tool for
-    /// the program under test, even if both have the same `client.id`. A broker that is dead or cut off is so for the tools too.
+    /// The journal does not record the clients of this listener, and no intercept hits them. So
+    /// scenarios and reports never take a tool for the program under test, even if both have the
+    /// same `client.id`. A broker that is dead or cut off is so for the tools too.
     #[doc(hidden)]
     pub fn tool_listener(mut self) -> Self {
         self.has_tool_listener = true;
         self
     }
 
-    /// Changes the configuration of each broker before its first start. Do not change the id, the data directory or the address of the
-    /// listener `INTERNAL`: the cluster needs them. The first listener is the one of [`bootstrap`](EmbeddedCluster::bootstrap).
+    /// Changes the configuration of each broker before its first start. Do not change the id, the
+    /// data directory or the address of the listener `INTERNAL`: the cluster needs them. The first
+    /// listener is the one of [`bootstrap`](EmbeddedCluster::bootstrap).
     pub fn configure(mut self, change: impl Fn(&mut BrokerConfig) + Send + Sync + 'static) -> Self {
         self.configure.push(Box::new(move |config| {
             change(config);
@@ -176,22 +191,24 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Gives each broker a setting with Kafka's name: see [`BrokerConfig::set`]. [`start`](Self::start) reports an invalid one.
-    /// `log.dirs` has no effect: use [`data_dir`](Self::data_dir).
+    /// Gives each broker a setting with Kafka's name: see [`BrokerConfig::set`].
+    /// [`start`](Self::start) reports an invalid one. `log.dirs` has no effect: use
+    /// [`data_dir`](Self::data_dir).
     pub fn set(mut self, name: &str, value: &str) -> Self {
         let (name, value) = (name.to_owned(), Secret::new(value.to_owned()));
         self.configure.push(Box::new(move |config| config.set(&name, value.expose())));
         self
     }
 
-    /// Runs the brokers on this runtime, with its clock and its threads. They end with it. By default the cluster has a runtime of its own,
-    /// with up to four threads.
+    /// Runs the brokers on this runtime, with its clock and its threads. They end with it. By
+    /// default the cluster has a runtime of its own, with up to four threads.
     pub fn runtime(mut self, runtime: Handle) -> Self {
         self.runtime = Some(runtime);
         self
     }
 
-    /// Adds a service, or replaces the one with its name. It is for `milena-schemas`, and not part of the API.
+    /// Adds a service, or replaces the one with its name. It is for `milena-schemas`, and not part
+    /// of the API.
     #[doc(hidden)]
     pub fn service(mut self, service: ServiceSpec) -> Self {
         self.services.retain(|other| other.name != service.name);
@@ -199,7 +216,8 @@ impl EmbeddedClusterBuilder {
         self
     }
 
-    /// Like [`start`](Self::start), but blocks this thread. It also works in async code, for example to share a cluster between tests:
+    /// Like [`start`](Self::start), but blocks this thread. It also works in async code, for
+    /// example to share a cluster between tests:
     ///
     /// ```
     /// use std::sync::LazyLock;
@@ -218,11 +236,12 @@ impl EmbeddedClusterBuilder {
         runtime.handle().block_on(self.start_on(runtime))
     }
 
-    /// Starts the brokers. When this returns, there is a controller, and all brokers know each other.
+    /// Starts the brokers. When this returns, there is a controller, and all brokers know each
+    /// other.
     ///
     /// # Errors
-    /// - [`ClusterError::Cluster`] if the settings are invalid, another cluster uses the directory, or the directory belongs to a single
-    ///   broker, a larger cluster or another program.
+    /// - [`ClusterError::Cluster`] if the settings are invalid, another cluster uses the directory,
+    ///   or the directory belongs to a single broker, a larger cluster or another program.
     /// - [`ClusterError::Broker`] if a broker does not start.
     /// - [`ClusterError::TimedOut`] if the brokers do not find each other.
     pub async fn start(self) -> Result<EmbeddedCluster, ClusterError> {
@@ -233,8 +252,8 @@ impl EmbeddedClusterBuilder {
     async fn start_on(self, runtime: ClusterRuntime) -> Result<EmbeddedCluster, ClusterError> {
         if !(1..=MAX_BROKERS).contains(&self.brokers) {
             let reason = format!(
-                "{} brokers, but a cluster can have 1 to {MAX_BROKERS}: memory and start time grow with the square of their \
-                 number",
+                "{} brokers, but a cluster can have 1 to {MAX_BROKERS}: memory and start time \
+                 grow with the square of their number",
                 self.brokers
             );
             return Err(BrokerError::InvalidConfig(reason).into());
@@ -247,17 +266,27 @@ impl EmbeddedClusterBuilder {
         let prepared = blocking(move || self.prepare(&fs, data_dir)).await;
         // Pass on a panic from a closure that was given to `configure`.
         let prepared = prepared.map_err(|error| {
-            error.try_into_panic().map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
+            error
+                .try_into_panic()
+                .map_or(BrokerError::Cancelled, |panic| std::panic::resume_unwind(panic))
         });
         EmbeddedCluster::start_brokers(prepared??, runtime).await
     }
 
     /// Reads or creates the files of the cluster. Blocking.
-    fn prepare(&self, fs: &SharedFileSystem, data_dir: DataDir) -> Result<PreparedCluster, BrokerError> {
+    fn prepare(
+        &self,
+        fs: &SharedFileSystem,
+        data_dir: DataDir,
+    ) -> Result<PreparedCluster, BrokerError> {
         check_data_dir(&data_dir, self.brokers.try_into().unwrap_or(0))?;
-        let store =
-            RegistryStore::new(data_dir.file_system().clone(), data_dir.path(), CLUSTER_REGISTRY_FILE);
-        let (reserve, has_data) = (store.reserve().clone(), count_brokers(&**fs, data_dir.path()) > 0);
+        let store = RegistryStore::new(
+            data_dir.file_system().clone(),
+            data_dir.path(),
+            CLUSTER_REGISTRY_FILE,
+        );
+        let (reserve, has_data) =
+            (store.reserve().clone(), count_brokers(&**fs, data_dir.path()) > 0);
         let host = self
             .advertised_host
             .as_deref()
@@ -267,8 +296,12 @@ impl EmbeddedClusterBuilder {
         let cluster_secret = SecurityConfig::default().cluster_secret;
         let mut configs = Vec::new();
         for id in 1..=self.brokers {
-            let mut config =
-                self.config(id, fs, data_dir.path().join(format!("{BROKER_DIR}{id}")), secured.as_ref())?;
+            let mut config = self.config(
+                id,
+                fs,
+                data_dir.path().join(format!("{BROKER_DIR}{id}")),
+                secured.as_ref(),
+            )?;
             config.security.cluster_secret = cluster_secret.clone();
             configs.push(config);
         }
@@ -280,7 +313,8 @@ impl EmbeddedClusterBuilder {
         }
         ignored.remove("broker.session.timeout.ms");
         warn_of_ignored_settings("the brokers", &ignored);
-        // This comes after the validation, because a rejected setting must not leave the directory secured.
+        // This comes after the validation, because a rejected setting must not leave the directory
+        // secured.
         if let Some(secured) = &secured {
             secured.save(&data_dir)?;
         }
@@ -297,14 +331,21 @@ impl EmbeddedClusterBuilder {
             }
         }
         apply_remembered_settings(&data_dir, &reserve, has_data, &mut configs)?;
-        Ok(PreparedCluster { configs, registry, secured, data_dir, services: self.services.clone() })
+        Ok(PreparedCluster {
+            configs,
+            registry,
+            secured,
+            data_dir,
+            services: self.services.clone(),
+        })
     }
 
     /// Returns the session timeout, which can also be given as a broker setting, as in Kafka.
     fn session_timeout_of(&self, config: &BrokerConfig) -> Result<Duration, BrokerError> {
         let set = config.stored_settings.get("broker.session.timeout.ms");
-        let timeout =
-            set.map_or(self.session_timeout, |millis| Duration::from_millis(millis.parse().unwrap_or(0)));
+        let timeout = set.map_or(self.session_timeout, |millis| {
+            Duration::from_millis(millis.parse().unwrap_or(0))
+        });
         if timeout.is_zero() {
             return Err(BrokerError::InvalidConfig(
                 "broker.session.timeout.ms must be more than 0".to_owned(),
@@ -346,7 +387,8 @@ impl EmbeddedClusterBuilder {
     ) -> Result<BrokerConfig, BrokerError> {
         let (bind, advertised_host) = (self.address(id)?, self.advertised_host.clone());
         let external = ListenerConfig { bind, advertised_host, ..ListenerConfig::loopback(0) };
-        let mut internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
+        let mut internal =
+            ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
         let mut config = BrokerConfig {
             node_id: id,
             file_system: fs.clone(),
@@ -379,17 +421,21 @@ impl EmbeddedClusterBuilder {
                 config.listeners.push(internal);
             }
         }
-        // If the settings name a client listener as the inter-broker listener, the configured login is meant for that listener. Our brokers
-        // use their own, so it does not apply.
+        // If the settings name a client listener as the inter-broker listener, the configured login
+        // is meant for that listener. Our brokers use their own, so it does not apply.
         let of_kafka = config.declared_listeners.inter_broker();
         if of_kafka.is_some_and(|name| config.is_for_clients(name))
             || config.declared_listeners.contains(INTERNAL)
         {
             config.security.inter_broker_mechanism = None;
         }
-        // GSSAPI is Kafka's default mechanism, so ignore it unless the inter-broker listener really uses SASL.
+        // GSSAPI is Kafka's default mechanism, so ignore it unless the inter-broker listener really
+        // uses SASL.
         if !config.security.protocol(config.inter_broker_listener()).has_sasl() {
-            config.security.inter_broker_mechanism.take_if(|mechanism| *mechanism == Mechanism::Gssapi);
+            config
+                .security
+                .inter_broker_mechanism
+                .take_if(|mechanism| *mechanism == Mechanism::Gssapi);
         }
         if let Some(first) = config.listeners.first().filter(|_| self.has_tool_listener) {
             let bind = SocketAddr::new(first.bind.ip(), 0);
@@ -406,7 +452,8 @@ impl EmbeddedClusterBuilder {
         }
         // All brokers share the limit of this process for open files.
         let listeners = config.listeners.len() * usize::try_from(self.brokers).unwrap_or(1);
-        for limit in [&mut config.socket.max_connections, &mut config.socket.max_broker_connections] {
+        for limit in [&mut config.socket.max_connections, &mut config.socket.max_broker_connections]
+        {
             *limit = max_connections_of(listeners).min(*limit);
         }
         Ok(config)

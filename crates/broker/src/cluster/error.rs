@@ -21,10 +21,12 @@ pub enum ClusterError {
     /// The broker is not running. [`restart`](super::EmbeddedCluster::restart) it first.
     #[error("broker {0} is not running: restart it first")]
     NotRunning(i32),
-    /// The broker is running. [`kill`](super::EmbeddedCluster::kill) or [`stop`](super::EmbeddedCluster::stop) it first.
+    /// The broker is running. [`kill`](super::EmbeddedCluster::kill) or
+    /// [`stop`](super::EmbeddedCluster::stop) it first.
     #[error("broker {0} is running: kill or stop it first")]
     StillRunning(i32),
-    /// The broker is in a black hole, so it could not register. [`heal`](super::EmbeddedCluster::heal) it first.
+    /// The broker is in a black hole, so it could not register.
+    /// [`heal`](super::EmbeddedCluster::heal) it first.
     #[error("broker {0} is in a black hole and cannot start: heal it first")]
     Unreachable(i32),
     /// A broker did not start, or did not shut down cleanly.
@@ -67,7 +69,8 @@ pub enum ClusterError {
         /// The cause.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    /// The expected state was not reached in time: it may need brokers that are down, or the machine is too busy.
+    /// The expected state was not reached in time: it may need brokers that are down, or the
+    /// machine is too busy.
     #[error("timed out after {waited:?} waiting for {what}")]
     TimedOut {
         /// The expected state.

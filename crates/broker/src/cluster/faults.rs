@@ -14,24 +14,31 @@ use crate::faults::{
 };
 use crate::kafka_apis::{APIS_WITH_TOPICS, is_served};
 
-/// The states of a broker that the journal records like faults. [`EmbeddedCluster::heal`] does not end them.
+/// The states of a broker that the journal records like faults. [`EmbeddedCluster::heal`] does not
+/// end them.
 pub(super) const KILLED: &str = "kill";
 pub(super) const STOPPED: &str = "stop";
 pub(super) const PAUSED: &str = "pause";
 
-/// Faults. Several can be active at the same time; each ends with its guard. The start and the end of each are lines in the log.
+/// Faults. Several can be active at the same time; each ends with its guard. The start and the end
+/// of each are lines in the log.
 ///
-/// A fault belongs to the broker's id, not to its process: after a kill and a restart, the broker still has it.
+/// A fault belongs to the broker's id, not to its process: after a kill and a restart, the broker
+/// still has it.
 impl EmbeddedCluster {
-    /// Cuts a broker off from everything: all packets to and from it are lost, including its heartbeats. The cluster replaces it when its
-    /// session times out. The broker continues to run, and learns of that when the fault ends, like a broker behind a switch that was off.
+    /// Cuts a broker off from everything: all packets to and from it are lost, including its
+    /// heartbeats. The cluster replaces it when its session times out. The broker continues to run,
+    /// and learns of that when the fault ends, like a broker behind a switch that was off.
     ///
-    /// - Existing connections become silent in both directions, without FIN or RST, even if the broker closes its end. Data that is sent to
-    ///   the broker waits in the kernel, and is handled after the fault. (In a real network, the sender's kernel would keep it.) Data that
-    ///   the broker has already sent arrives.
-    /// - New connections hang: on Linux the accept queue of the listener is full, so the kernel drops each SYN. The client stays in
-    ///   SYN_SENT and retries after 1 s, 3 s, 7 s. A connection that was established but not accepted before the fault stays silent. On
-    ///   other systems, all new connections are like that, as far as the accept queue has room: 128 on macOS, 4,096 on Windows.
+    /// - Existing connections become silent in both directions, without FIN or RST, even if the
+    ///   broker closes its end. Data that is sent to the broker waits in the kernel, and is handled
+    ///   after the fault. (In a real network, the sender's kernel would keep it.) Data that the
+    ///   broker has already sent arrives.
+    /// - New connections hang: on Linux the accept queue of the listener is full, so the kernel
+    ///   drops each SYN. The client stays in SYN_SENT and retries after 1 s, 3 s, 7 s. A connection
+    ///   that was established but not accepted before the fault stays silent. On other systems, all
+    ///   new connections are like that, as far as the accept queue has room: 128 on macOS, 4,096 on
+    ///   Windows.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -44,8 +51,9 @@ impl EmbeddedCluster {
         ))
     }
 
-    /// Cuts the connection between two brokers: they cannot replicate from each other, and if one is the controller, the other gets no
-    /// requests from it. Both keep their sessions, and clients reach both.
+    /// Cuts the connection between two brokers: they cannot replicate from each other, and if one
+    /// is the controller, the other gets no requests from it. Both keep their sessions, and clients
+    /// reach both.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`]; [`ClusterError::Cluster`] if both ids are equal.
@@ -55,18 +63,23 @@ impl EmbeddedCluster {
         Ok(self.net_fault(format!("partition {a} {b}"), &[a, b], both))
     }
 
-    /// Like [`partition`](Self::partition), but only data from `from` to `to` is lost: requests on connections that `from` has opened, and
-    /// responses on the others. No new connection can be established between them, because that needs both directions.
+    /// Like [`partition`](Self::partition), but only data from `from` to `to` is lost: requests on
+    /// connections that `from` has opened, and responses on the others. No new connection can be
+    /// established between them, because that needs both directions.
     ///
     /// # Errors
     /// Like [`partition`](Self::partition).
     pub fn partition_one_way(&self, from: i32, to: i32) -> Result<FaultGuard, ClusterError> {
         self.two_members(from, to)?;
-        Ok(self.net_fault(format!("partition {from} -> {to}"), &[from, to], [NetFault::OneWay { from, to }]))
+        Ok(self.net_fault(
+            format!("partition {from} -> {to}"),
+            &[from, to],
+            [NetFault::OneWay { from, to }],
+        ))
     }
 
-    /// Cuts a broker off from clients, like in a [`black_hole`](Self::black_hole). The other brokers still reach it, so the cluster does
-    /// not replace it.
+    /// Cuts a broker off from clients, like in a [`black_hole`](Self::black_hole). The other
+    /// brokers still reach it, so the cluster does not replace it.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -75,8 +88,8 @@ impl EmbeddedCluster {
         Ok(self.net_fault(format!("partition clients {id}"), &[id], [NetFault::Clients(id)]))
     }
 
-    /// Delays all data that a broker receives, requests and responses. Throughput decreases only for clients that wait for each response,
-    /// or that have more than 4 MiB in transit.
+    /// Delays all data that a broker receives, requests and responses. Throughput decreases only
+    /// for clients that wait for each response, or that have more than 4 MiB in transit.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -85,7 +98,8 @@ impl EmbeddedCluster {
         Ok(self.net_fault(format!("delay {id} by {by:?}"), &[id], [NetFault::Delay(id, by)]))
     }
 
-    /// Limits the throughput of a broker, in each direction and for all connections together. The minimum is 1 byte per second.
+    /// Limits the throughput of a broker, in each direction and for all connections together. The
+    /// minimum is 1 byte per second.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -97,13 +111,14 @@ impl EmbeddedCluster {
 
     /// Makes a broker's disk full, except for the space of files that are deleted from now on.
     ///
-    /// After the first failed write, the log directory is offline, as in Kafka after an I/O error: all partitions of the broker are
-    /// offline, requests for them get KAFKA_STORAGE_ERROR, and the controller elects other in-sync replicas. The broker stays in the
-    /// cluster.
+    /// After the first failed write, the log directory is offline, as in Kafka after an I/O error:
+    /// all partitions of the broker are offline, requests for them get KAFKA_STORAGE_ERROR, and the
+    /// controller elects other in-sync replicas. The broker stays in the cluster.
     ///
-    /// Some tenths of a second after the fault ends (up to two seconds after a long one), the broker has recovered its logs, and catches up
-    /// as a follower. The same happens after enough topics are deleted. (A Kafka broker halts when its only log directory fails, and must
-    /// be restarted.)
+    /// Some tenths of a second after the fault ends (up to two seconds after a long one), the
+    /// broker has recovered its logs, and catches up as a follower. The same happens after enough
+    /// topics are deleted. (A Kafka broker halts when its only log directory fails, and must be
+    /// restarted.)
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -111,11 +126,14 @@ impl EmbeddedCluster {
         self.machine_fault(format!("disk full {id}"), id, MachineFault::DiskFull)
     }
 
-    /// Makes each fsync on a broker's disk fail. It is then unknown what is on disk, so the log directory is offline, like with
-    /// [`disk_full`](Self::disk_full), until the fault ends and the logs are recovered.
+    /// Makes each fsync on a broker's disk fail. It is then unknown what is on disk, so the log
+    /// directory is offline, like with [`disk_full`](Self::disk_full), until the fault ends and the
+    /// logs are recovered.
     ///
-    /// The fault takes effect with the next fsync: with each append under [`FsyncPolicy::EveryBatch`](milena_storage::FsyncPolicy::EveryBatch),
-    /// otherwise with role changes, full segments and background flushes. The broker cannot [`restart`](Self::restart) with this fault.
+    /// The fault takes effect with the next fsync: with each append under
+    /// [`FsyncPolicy::EveryBatch`](milena_storage::FsyncPolicy::EveryBatch), otherwise with role
+    /// changes, full segments and background flushes. The broker cannot [`restart`](Self::restart)
+    /// with this fault.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -123,9 +141,10 @@ impl EmbeddedCluster {
         self.machine_fault(format!("fsync fails {id}"), id, MachineFault::FsyncFails)
     }
 
-    /// Delays each write, change and fsync on a broker's disk. With a long delay, the disk hangs: appends, new topics and role changes
-    /// wait, but the broker still answers requests from memory. When the fault ends, waiting operations continue at once. A broker that is
-    /// stopped meanwhile waits for its disk, too.
+    /// Delays each write, change and fsync on a broker's disk. With a long delay, the disk hangs:
+    /// appends, new topics and role changes wait, but the broker still answers requests from
+    /// memory. When the fault ends, waiting operations continue at once. A broker that is stopped
+    /// meanwhile waits for its disk, too.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -133,8 +152,8 @@ impl EmbeddedCluster {
         self.machine_fault(format!("slow disk {id} by {by:?}"), id, MachineFault::SlowDisk(by))
     }
 
-    /// Sets a broker's clock ahead by `ms` milliseconds, or back if `ms` is negative. This affects record timestamps, retention and the age
-    /// of committed offsets, but not timeouts.
+    /// Sets a broker's clock ahead by `ms` milliseconds, or back if `ms` is negative. This affects
+    /// record timestamps, retention and the age of committed offsets, but not timeouts.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -142,11 +161,13 @@ impl EmbeddedCluster {
         self.machine_fault(format!("clock skew {id} by {ms} ms"), id, MachineFault::ClockSkew(ms))
     }
 
-    /// Applies `action` to all requests that match `intercept`. If several intercepts match a request, the oldest one applies.
+    /// Applies `action` to all requests that match `intercept`. If several intercepts match a
+    /// request, the oldest one applies.
     ///
     /// # Errors
-    /// [`ClusterError::UnknownBroker`]; [`ClusterError::Cluster`] if the brokers do not support the API, the action is for another API, or
-    /// `intercept` is limited to 0 requests, to an invalid fraction, or to a topic that the API cannot select.
+    /// [`ClusterError::UnknownBroker`]; [`ClusterError::Cluster`] if the brokers do not support the
+    /// API, the action is for another API, or `intercept` is limited to 0 requests, to an invalid
+    /// fraction, or to a topic that the API cannot select.
     pub fn intercept(
         &self,
         intercept: Intercept,
@@ -157,29 +178,36 @@ impl EmbeddedCluster {
         }
         let reason = match intercept.api() {
             Some(api @ (ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)) => {
-                format!("{api} requests cannot be intercepted: to make logins fail, change the password")
+                format!(
+                    "{api} requests cannot be intercepted: to make logins fail, change the password"
+                )
             }
             Some(api) if !is_served(api) => {
-                format!("{api} requests cannot be intercepted: embedded brokers do not support this API")
+                format!(
+                    "{api} requests cannot be intercepted: embedded brokers do not support this API"
+                )
             }
             Some(api) if intercept.has_topic() && !APIS_WITH_TOPICS.contains(&api) => {
                 let apis = APIS_WITH_TOPICS.map(ApiKey::name).join(", ");
                 format!("an intercept of {api} cannot select a topic: that works for {apis}")
             }
             _ => {
-                let scope =
-                    intercept.on_broker().map_or(FaultScope::AllBrokers, |id| FaultScope::Brokers(vec![id]));
+                let scope = intercept
+                    .on_broker()
+                    .map_or(FaultScope::AllBrokers, |id| FaultScope::Brokers(vec![id]));
                 return self.intercept_as(intercept.describe(&action), scope, intercept, action);
             }
         };
         Err(BrokerError::InvalidConfig(reason).into())
     }
 
-    /// Cuts a client off like a crash of its host: the brokers handle no more requests with this `client.id`, and close none of its
-    /// connections. A request that has already arrived still gets its response.
+    /// Cuts a client off like a crash of its host: the brokers handle no more requests with this
+    /// `client.id`, and close none of its connections. A request that has already arrived still
+    /// gets its response.
     ///
-    /// The client's groups notice the crash when its session times out, or at once after [`expire_client`](Self::expire_client). Give the
-    /// client that replaces it a different `client.id`.
+    /// The client's groups notice the crash when its session times out, or at once after
+    /// [`expire_client`](Self::expire_client). Give the client that replaces it a different
+    /// `client.id`.
     ///
     /// # Errors
     /// [`ClusterError::Cluster`] if the id is empty.
@@ -191,7 +219,8 @@ impl EmbeddedCluster {
             .into());
         }
         self.journal.excuse_members(|name| name.id == client_id);
-        let (what, scope) = (format!("cut client {client_id}"), FaultScope::Client(client_id.to_owned()));
+        let (what, scope) =
+            (format!("cut client {client_id}"), FaultScope::Client(client_id.to_owned()));
         self.intercept_as(
             what,
             scope,
@@ -246,12 +275,17 @@ impl EmbeddedCluster {
 
     /// Changes how clients see a partition, for `milena-rdkafka`. It is not part of the API.
     #[doc(hidden)]
-    pub fn mock_partition(&self, topic: &str, partition: i32, change: impl FnOnce(&mut MockedPartition)) {
+    pub fn mock_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        change: impl FnOnce(&mut MockedPartition),
+    ) {
         self.intercepts.partitions.change(topic, partition, change);
     }
 
-    /// Ends all faults of one broker, with or without a guard, including those between it and another broker. Intercepts for all brokers
-    /// continue.
+    /// Ends all faults of one broker, with or without a guard, including those between it and
+    /// another broker. Intercepts for all brokers continue.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`].
@@ -296,7 +330,12 @@ impl EmbeddedCluster {
         Ok(())
     }
 
-    fn machine_fault(&self, what: String, id: i32, fault: MachineFault) -> Result<FaultGuard, ClusterError> {
+    fn machine_fault(
+        &self,
+        what: String,
+        id: i32,
+        fault: MachineFault,
+    ) -> Result<FaultGuard, ClusterError> {
         let machine = &self.member(id)?.faults.machine;
         let (fault, machine) = (machine.begin(fault), Arc::downgrade(machine));
         let undo: Undo = Box::new(move || {

@@ -80,8 +80,9 @@ impl EmbeddedCluster {
                     (0..count).map(|partition| self.leader(OFFSETS_TOPIC, partition)).collect();
                 let mut ids = BTreeSet::new();
                 for leader in &leaders.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)? {
-                    let broker =
-                        self.available_broker(*leader).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+                    let broker = self
+                        .available_broker(*leader)
+                        .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
                     ids.extend(broker.groups.list().await?.into_iter().map(|group| group.group_id));
                 }
                 Ok(ids.into_iter().collect())
@@ -90,10 +91,12 @@ impl EmbeddedCluster {
         self.ask_coordinator("the coordinators of all groups", list).await
     }
 
-    /// Returns the members and offsets of a consumer group. A group that does not exist has the state `Dead`.
+    /// Returns the members and offsets of a consumer group. A group that does not exist has the
+    /// state `Dead`.
     ///
     /// # Errors
-    /// [`ClusterError::TimedOut`] if the coordinator or a leader is missing for 30 s; [`ClusterError::UnreadableLog`].
+    /// [`ClusterError::TimedOut`] if the coordinator or a leader is missing for 30 s;
+    /// [`ClusterError::UnreadableLog`].
     pub async fn group(&self, id: &str) -> Result<GroupStatus, ClusterError> {
         let mut status = GroupStatus {
             id: id.to_owned(),
@@ -110,7 +113,13 @@ impl EmbeddedCluster {
                 let members = describe_members(&broker, id).await?;
                 Ok((
                     members,
-                    broker.groups.offsets(id.to_owned(), None, None).await.receive().await?.committed,
+                    broker
+                        .groups
+                        .offsets(id.to_owned(), None, None)
+                        .await
+                        .receive()
+                        .await?
+                        .committed,
                 ))
             })
         };
@@ -119,13 +128,17 @@ impl EmbeddedCluster {
         if let Some(members) = members {
             (status.state, status.members) = members;
         }
-        let assigned = status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
+        let assigned =
+            status.members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
         let topics: BTreeSet<String> = assigned.chain(committed.keys()).cloned().collect();
         for topic in topics {
             for partition in 0..self.partition_count(&topic).unwrap_or(0) {
-                let committed =
-                    committed.get(&topic).and_then(|topic| topic.get(&partition)).map(|value| value.offset);
-                let (end, is_caught_up) = self.check_rest(&topic, partition, committed.unwrap_or(0)).await?;
+                let committed = committed
+                    .get(&topic)
+                    .and_then(|topic| topic.get(&partition))
+                    .map(|value| value.offset);
+                let (end, is_caught_up) =
+                    self.check_rest(&topic, partition, committed.unwrap_or(0)).await?;
                 status.offsets.push(GroupOffset {
                     topic: topic.clone(),
                     partition,
@@ -138,7 +151,8 @@ impl EmbeddedCluster {
         Ok(status)
     }
 
-    /// Removes the members with this `client.id` from their groups, as if their sessions had timed out. Returns how many were removed.
+    /// Removes the members with this `client.id` from their groups, as if their sessions had timed
+    /// out. Returns how many were removed.
     ///
     /// # Errors
     /// Like [`groups`](Self::groups).
@@ -147,7 +161,10 @@ impl EmbeddedCluster {
     }
 
     /// Removes the members with this client.id, or all members.
-    pub(super) async fn expire_members(&self, client_id: Option<&str>) -> Result<usize, ClusterError> {
+    pub(super) async fn expire_members(
+        &self,
+        client_id: Option<&str>,
+    ) -> Result<usize, ClusterError> {
         let matches = |id: &str| client_id.is_none_or(|wanted| wanted == id);
         self.journal.excuse_members(|name| matches(&name.id));
         let mut count = 0;
@@ -158,7 +175,10 @@ impl EmbeddedCluster {
                     let (_, members) = describe_members(&broker, &group).await?.unwrap_or_default();
                     let members = members.into_iter().filter(|member| matches(&member.client_id));
                     let leaving: Vec<_> = members
-                        .map(|member| LeavingMember { member_id: member.member_id, instance_id: None })
+                        .map(|member| LeavingMember {
+                            member_id: member.member_id,
+                            instance_id: None,
+                        })
                         .collect();
                     if leaving.is_empty() {
                         return Ok(0);
@@ -174,7 +194,8 @@ impl EmbeddedCluster {
                         .count())
                 })
             };
-            count += self.ask_coordinator(&format!("the coordinator of group {group}"), expire).await?;
+            count +=
+                self.ask_coordinator(&format!("the coordinator of group {group}"), expire).await?;
         }
         Ok(count)
     }
@@ -217,28 +238,36 @@ impl EmbeddedCluster {
     }
 }
 
-/// Returns the state and the members of a classic group or a consumer group; `None` for other groups.
+/// Returns the state and the members of a classic group or a consumer group; `None` for other
+/// groups.
 async fn describe_members(
     broker: &BrokerContext,
     group: &str,
 ) -> Result<Option<(String, Vec<GroupMemberStatus>)>, ErrorCode> {
-    let flatten =
-        |topic: String, numbers: Vec<i32>| numbers.into_iter().map(move |number| (topic.clone(), number));
+    let flatten = |topic: String, numbers: Vec<i32>| {
+        numbers.into_iter().map(move |number| (topic.clone(), number))
+    };
     if let Some(classic) = broker.groups.describe(group.to_owned()).await.receive().await? {
         let is_of_consumers = classic.protocol_type == CONSUMER_PROTOCOL_TYPE;
         let members = classic.members.into_iter().map(|member| {
-            let assignment =
-                decode_embedded::<ConsumerProtocolAssignment>(&member.assignment).filter(|_| is_of_consumers);
+            let assignment = decode_embedded::<ConsumerProtocolAssignment>(&member.assignment)
+                .filter(|_| is_of_consumers);
             let topics = assignment.unwrap_or_default().assigned_partitions.into_iter();
-            let partitions = topics.flat_map(|topic| flatten(topic.topic, topic.partitions)).collect();
-            GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
+            let partitions =
+                topics.flat_map(|topic| flatten(topic.topic, topic.partitions)).collect();
+            GroupMemberStatus {
+                member_id: member.member_id,
+                client_id: member.client_id,
+                partitions,
+            }
         });
         return Ok(Some((classic.state.to_owned(), members.collect())));
     }
     let described = broker.groups.describe_consumer_group(group.to_owned()).await.receive().await?;
     let members = described.members.into_iter().map(|member| {
         let topics = member.assignment.topic_partitions.into_iter();
-        let partitions = topics.flat_map(|topic| flatten(topic.topic_name, topic.partitions)).collect();
+        let partitions =
+            topics.flat_map(|topic| flatten(topic.topic_name, topic.partitions)).collect();
         GroupMemberStatus { member_id: member.member_id, client_id: member.client_id, partitions }
     });
     Ok(described.error_code.is_ok().then(|| (described.group_state, members.collect())))

@@ -60,21 +60,24 @@ const BROKER_DIR: &str = "broker-";
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of partitions in an error message.
 const MAX_NAMED_PARTITIONS: usize = 10;
-/// Polling interval of the metadata caches, which have no notification. A check costs a few atomic loads.
+/// Polling interval of the metadata caches, which have no notification. A check costs a few atomic
+/// loads.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// A Kafka cluster in this process. Its brokers have their own listeners, logs, metadata caches and replication, and work with any Kafka
-/// client in any language.
+/// A Kafka cluster in this process. Its brokers have their own listeners, logs, metadata caches and
+/// replication, and work with any Kafka client in any language.
 ///
-/// Brokers can be killed, stopped, restarted and paused while clients use the others. They can be cut off from the network, and get slow
-/// networks, bad disks and wrong clocks: each fault is a call that returns a [`FaultGuard`](crate::FaultGuard). A broker keeps its ports as
-/// long as the cluster exists.
+/// Brokers can be killed, stopped, restarted and paused while clients use the others. They can be
+/// cut off from the network, and get slow networks, bad disks and wrong clocks: each fault is a
+/// call that returns a [`FaultGuard`](crate::FaultGuard). A broker keeps its ports as long as the
+/// cluster exists.
 ///
-/// The brokers run on threads of their own. So a cluster can live in a `static` and serve many tests, its futures work on any executor, and
-/// a test without a runtime can use [`start_blocking`](EmbeddedClusterBuilder::start_blocking) and [`block_on`](Self::block_on).
+/// The brokers run on threads of their own. So a cluster can live in a `static` and serve many
+/// tests, its futures work on any executor, and a test without a runtime can use
+/// [`start_blocking`](EmbeddedClusterBuilder::start_blocking) and [`block_on`](Self::block_on).
 ///
-/// Dropping the cluster kills all brokers. [`shutdown`](Self::shutdown) stops them in a controlled way. Data in memory is then deleted,
-/// data on disk is kept.
+/// Dropping the cluster kills all brokers. [`shutdown`](Self::shutdown) stops them in a controlled
+/// way. Data in memory is then deleted, data on disk is kept.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -105,7 +108,8 @@ pub struct EmbeddedCluster {
     journal: Arc<Journal>,
     plays: ScenarioHistory,
     secured: Option<SecuredSetup>,
-    /// Locks the directory, so that no other cluster can use it. `None` in the view of a service, which does not own the cluster.
+    /// Locks the directory, so that no other cluster can use it. `None` in the view of a service,
+    /// which does not own the cluster.
     data_dir: Option<DataDir>,
     /// The last field, so that it ends after all that runs on it.
     runtime: ClusterRuntime,
@@ -113,7 +117,8 @@ pub struct EmbeddedCluster {
 
 impl Drop for EmbeddedCluster {
     fn drop(&mut self) {
-        // The brokers must end before the resources that they share, although the view of a service still refers to them.
+        // The brokers must end before the resources that they share, although the view of a service
+        // still refers to them.
         if self.data_dir.is_some() {
             self.services.clear();
             let brokers = std::mem::take(&mut *self.brokers.lock());
@@ -138,14 +143,15 @@ struct ClusterMember {
     config: BrokerConfig,
     bootstrap: String,
     faults: BrokerFaults,
-    /// Locked while the broker is started or stopped, so that two callers do not do so at the same time.
+    /// Locked while the broker is started or stopped, so that two callers do not do so at the same
+    /// time.
     lifecycle_lock: Arc<tokio::sync::Mutex<()>>,
     _ports: Arc<[PortReservation]>,
 }
 
 impl EmbeddedCluster {
-    /// Starts three brokers with their data in memory. Use [`builder`](Self::builder) for other clusters. Dropping the future kills the
-    /// brokers that have started.
+    /// Starts three brokers with their data in memory. Use [`builder`](Self::builder) for other
+    /// clusters. Dropping the future kills the brokers that have started.
     ///
     /// # Errors
     /// Like [`EmbeddedClusterBuilder::start`].
@@ -158,8 +164,8 @@ impl EmbeddedCluster {
         EmbeddedClusterBuilder::new()
     }
 
-    /// The number of brokers of the cluster whose data is in `dir`; `None` if there is no cluster's data. The cluster does not have to be
-    /// running.
+    /// The number of brokers of the cluster whose data is in `dir`; `None` if there is no cluster's
+    /// data. The cluster does not have to be running.
     #[doc(hidden)]
     pub fn broker_count_in(dir: &Path) -> Option<i32> {
         let fs = RealFileSystem::shared();
@@ -167,15 +173,20 @@ impl EmbeddedCluster {
             return None;
         }
         let with_dir = i32::try_from(count_brokers(&*fs, dir)).unwrap_or(i32::MAX);
-        // Read the saved state, because a broker whose directory is lost still has replicas there. If the state is unreadable, the start
-        // reports that later.
+        // Read the saved state, because a broker whose directory is lost still has replicas there.
+        // If the state is unreadable, the start reports that later.
         let state = RegistryStore::new(fs, dir, CLUSTER_REGISTRY_FILE).load().ok().flatten();
-        let partitions =
-            state.iter().flat_map(|state| state.cluster.topics.values()).flat_map(|topic| &topic.partitions);
+        let partitions = state
+            .iter()
+            .flat_map(|state| state.cluster.topics.values())
+            .flat_map(|topic| &topic.partitions);
         Some(partitions.flat_map(|partition| &partition.replicas).copied().fold(with_dir, i32::max))
     }
 
-    async fn start_brokers(prepared: PreparedCluster, runtime: ClusterRuntime) -> Result<Self, ClusterError> {
+    async fn start_brokers(
+        prepared: PreparedCluster,
+        runtime: ClusterRuntime,
+    ) -> Result<Self, ClusterError> {
         let PreparedCluster { configs, registry, secured, data_dir, services } = prepared;
         let mut cluster = Self {
             services: Vec::new(),
@@ -193,7 +204,8 @@ impl EmbeddedCluster {
         };
         for mut config in configs {
             let id = config.node_id;
-            let _ports = reserve(&mut config).map_err(|source| ClusterError::Broker { id, source })?;
+            let _ports =
+                reserve(&mut config).map_err(|source| ClusterError::Broker { id, source })?;
             let faults = BrokerFaults {
                 clients: Arc::clone(&cluster.clients),
                 journal: Arc::clone(&cluster.journal),
@@ -215,8 +227,8 @@ impl EmbeddedCluster {
                 },
             );
             cluster.brokers.lock().insert(id, broker);
-            // Let broker 1 become the controller before the others start. Otherwise the brokers would race for the role, and a test would
-            // occasionally get a different controller.
+            // Let broker 1 become the controller before the others start. Otherwise the brokers
+            // would race for the role, and a test would occasionally get a different controller.
             cluster.wait_for_election().await?;
         }
         cluster.wait("a controller that every broker knows", Self::all_brokers_known).await?;
@@ -232,35 +244,49 @@ impl EmbeddedCluster {
         Ok(cluster)
     }
 
-    /// Waits until the registry has a controller. It does not poll, because each start of a cluster would take longer.
+    /// Waits until the registry has a controller. It does not poll, because each start of a cluster
+    /// would take longer.
     async fn wait_for_election(&self) -> Result<(), ClusterError> {
         let mut view = self.registry.watch();
         let elected = async { view.wait_for(|view| view.controller.is_some()).await.is_ok() };
         match tokio::time::timeout(WAIT_TIMEOUT, elected).await {
             Ok(true) => Ok(()),
-            _ => Err(ClusterError::TimedOut { what: "a controller".to_owned(), waited: WAIT_TIMEOUT }),
+            _ => Err(ClusterError::TimedOut {
+                what: "a controller".to_owned(),
+                waited: WAIT_TIMEOUT,
+            }),
         }
     }
 
-    async fn start_broker(&self, config: BrokerConfig, faults: BrokerFaults) -> Result<Broker, ClusterError> {
+    async fn start_broker(
+        &self,
+        config: BrokerConfig,
+        faults: BrokerFaults,
+    ) -> Result<Broker, ClusterError> {
         let id = config.node_id;
-        let started = self.runtime.run(Broker::start_in(config, self.registry.clone(), faults)).await;
+        let started =
+            self.runtime.run(Broker::start_in(config, self.registry.clone(), faults)).await;
         started.map_err(|source| ClusterError::Broker { id, source })
     }
 
-    /// Blocks this thread until `work` is done, for tests without a runtime: `cluster.block_on(cluster.create_topic("orders", 1, 3))`.
-    /// `work` can use tokio. A [`runtime`](EmbeddedClusterBuilder::runtime) of the caller must run on other threads meanwhile.
+    /// Blocks this thread until `work` is done, for tests without a runtime:
+    /// `cluster.block_on(cluster.create_topic("orders", 1,
+    /// 3))`. `work` can use tokio. A [`runtime`](EmbeddedClusterBuilder::runtime) of the caller
+    /// must run on other threads meanwhile.
     pub fn block_on<F: Future<Output: Send> + Send>(&self, work: F) -> F::Output {
         self.runtime.block_on(work)
     }
 
-    /// The bootstrap servers for clients: `host:port` of every broker, running or not, separated by commas.
+    /// The bootstrap servers for clients: `host:port` of every broker, running or not, separated by
+    /// commas.
     pub fn bootstrap(&self) -> String {
-        let addresses: Vec<&str> = self.members.values().map(|member| member.bootstrap.as_str()).collect();
+        let addresses: Vec<&str> =
+            self.members.values().map(|member| member.bootstrap.as_str()).collect();
         addresses.join(",")
     }
 
-    /// Like [`bootstrap`](Self::bootstrap), for the [`tool_listener`](EmbeddedClusterBuilder::tool_listener). Empty if there is none.
+    /// Like [`bootstrap`](Self::bootstrap), for the
+    /// [`tool_listener`](EmbeddedClusterBuilder::tool_listener). Empty if there is none.
     #[doc(hidden)]
     pub fn tool_bootstrap(&self) -> String {
         let address_of = |ClusterMember { config, .. }: &ClusterMember| {
@@ -270,8 +296,9 @@ impl EmbeddedCluster {
         self.members.values().filter_map(address_of).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns all that a client needs: `Producer::builder(cluster.client_config())`. In a [`secured`](EmbeddedClusterBuilder::secured)
-    /// cluster, it has the CA and the login of the user `client`. If your own settings give the first listener TLS or SASL, it has the
+    /// Returns all that a client needs: `Producer::builder(cluster.client_config())`. In a
+    /// [`secured`](EmbeddedClusterBuilder::secured) cluster, it has the CA and the login of the
+    /// user `client`. If your own settings give the first listener TLS or SASL, it has the
     /// `security.protocol`, and you add the rest.
     pub fn client_config(&self) -> ClientProperties {
         self.config_of(CLIENT)
@@ -282,12 +309,14 @@ impl EmbeddedCluster {
         self.config_of(ADMIN)
     }
 
-    /// Returns the CA's certificate in PEM, if the cluster is [`secured`](EmbeddedClusterBuilder::secured).
+    /// Returns the CA's certificate in PEM, if the cluster is
+    /// [`secured`](EmbeddedClusterBuilder::secured).
     pub fn ca_pem(&self) -> Option<&str> {
         self.secured.as_ref().map(SecuredSetup::ca_pem)
     }
 
-    /// Returns the password of the user `client` or `admin`, if the cluster is [`secured`](EmbeddedClusterBuilder::secured).
+    /// Returns the password of the user `client` or `admin`, if the cluster is
+    /// [`secured`](EmbeddedClusterBuilder::secured).
     pub fn password(&self, user: &str) -> Option<&str> {
         let secured = self.secured.as_ref().filter(|_| [ADMIN, CLIENT].contains(&user))?;
         Some(secured.password(user).expose())
@@ -317,7 +346,8 @@ impl EmbeddedCluster {
 
     /// The description of this cluster that other processes find in the data directory.
     fn announcement(&self) -> RunningBroker {
-        let first_listeners = self.members.values().filter_map(|member| member.config.listeners.first());
+        let first_listeners =
+            self.members.values().filter_map(|member| member.config.listeners.first());
         RunningBroker {
             bootstrap: self.bootstrap(),
             local_addresses: first_listeners.map(|listener| local_address(listener.bind)).collect(),
@@ -337,35 +367,42 @@ impl EmbeddedCluster {
         self.brokers.lock().keys().copied().collect()
     }
 
-    /// The id of the controller, if its broker is running, and neither paused nor in a black hole. At the start, it is broker 1.
+    /// The id of the controller, if its broker is running, and neither paused nor in a black hole.
+    /// At the start, it is broker 1.
     pub fn controller(&self) -> Option<i32> {
         self.active_controller().map(|(id, _)| id)
     }
 
-    /// The leader of a partition according to the controller: a killed broker stays leader until its session times out. `None` if there is
-    /// no leader or no such partition.
+    /// The leader of a partition according to the controller: a killed broker stays leader until
+    /// its session times out. `None` if there is no leader or no such partition.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<i32> {
         let state = self.registry.cluster_state();
-        state.partition(topic, partition).map(|partition| partition.leader).filter(|leader| *leader >= 0)
+        state
+            .partition(topic, partition)
+            .map(|partition| partition.leader)
+            .filter(|leader| *leader >= 0)
     }
 
-    /// The in-sync replicas of a partition according to the controller. Empty if there is no such partition.
+    /// The in-sync replicas of a partition according to the controller. Empty if there is no such
+    /// partition.
     pub fn isr(&self, topic: &str, partition: i32) -> Vec<i32> {
         let state = self.registry.cluster_state();
         state.partition(topic, partition).map(|partition| partition.isr.clone()).unwrap_or_default()
     }
 
-    /// Creates a topic. When this returns, all running brokers know it, except paused ones and those in a black hole, and each partition
-    /// has a leader that accepts requests.
+    /// Creates a topic. When this returns, all running brokers know it, except paused ones and
+    /// those in a black hole, and each partition has a leader that accepts requests.
     ///
-    /// If brokers are down, paused or in a black hole, it first waits until their sessions time out. Otherwise the controller would make
-    /// them leaders. As in Kafka, they get replicas only if the other brokers are too few.
+    /// If brokers are down, paused or in a black hole, it first waits until their sessions time
+    /// out. Otherwise the controller would make them leaders. As in Kafka, they get replicas only
+    /// if the other brokers are too few.
     ///
     /// # Errors
-    /// - [`ClusterError::Refused`] if the controller rejects the topic, for example because it exists or there are fewer brokers than
-    ///   replicas.
-    /// - [`ClusterError::TimedOut`] if there is no controller, a session timeout is longer than 30 s, or not all brokers get the topic in
-    ///   time. The topic exists in the last case, and the error names what is missing.
+    /// - [`ClusterError::Refused`] if the controller rejects the topic, for example because it
+    ///   exists or there are fewer brokers than replicas.
+    /// - [`ClusterError::TimedOut`] if there is no controller, a session timeout is longer than
+    ///   30 s, or not all brokers get the topic in time. The topic exists in the last case, and the
+    ///   error names what is missing.
     pub async fn create_topic(
         &self,
         name: &str,
@@ -375,7 +412,8 @@ impl EmbeddedCluster {
         self.create_topic_with(name, partitions, replication_factor, &[]).await
     }
 
-    /// Like [`create_topic`](Self::create_topic), with topic settings such as `min.insync.replicas`.
+    /// Like [`create_topic`](Self::create_topic), with topic settings such as
+    /// `min.insync.replicas`.
     ///
     /// # Errors
     /// Like [`create_topic`](Self::create_topic).
@@ -405,21 +443,27 @@ impl EmbeddedCluster {
             async move { controller.create_topics(topics, false, WAIT_TIMEOUT).await }
         })
         .await?;
-        // Wait until the topic is served. The controller has waited for the other brokers, but it or a leader may have died meanwhile.
+        // Wait until the topic is served. The controller has waited for the other brokers, but it
+        // or a leader may have died meanwhile.
         let served = self.wait("", |cluster| cluster.is_ready(name)).await;
         served.map_err(|error| match error {
             ClusterError::TimedOut { waited, .. } => {
-                let what = format!("topic {name} on every broker ({})", self.missing_parts(name).join("; "));
+                let what = format!(
+                    "topic {name} on every broker ({})",
+                    self.missing_parts(name).join("; ")
+                );
                 ClusterError::TimedOut { what, waited }
             }
             error => error,
         })
     }
 
-    /// Deletes a topic with its records. When this returns, the running brokers have forgotten it, and its name can be used again.
+    /// Deletes a topic with its records. When this returns, the running brokers have forgotten it,
+    /// and its name can be used again.
     ///
     /// # Errors
-    /// [`ClusterError::Refused`] if the topic does not exist, and [`ClusterError::TimedOut`] if there is no controller.
+    /// [`ClusterError::Refused`] if the topic does not exist, and [`ClusterError::TimedOut`] if
+    /// there is no controller.
     pub async fn delete_topic(&self, name: &str) -> Result<(), ClusterError> {
         let deleted = self.ask_controller(|controller| async move {
             controller.delete_topics(vec![TopicSelector::Name(name.to_owned())], WAIT_TIMEOUT).await
@@ -428,7 +472,10 @@ impl EmbeddedCluster {
     }
 
     /// Gives the controller a request about one topic, and repeats it if the controller changes.
-    async fn ask_controller<T, F>(&self, request: impl Fn(Arc<Controller>) -> F) -> Result<(), ClusterError>
+    async fn ask_controller<T, F>(
+        &self,
+        request: impl Fn(Arc<Controller>) -> F,
+    ) -> Result<(), ClusterError>
     where
         F: Future<Output = Vec<Result<T, ControllerError>>>,
     {
@@ -439,7 +486,8 @@ impl EmbeddedCluster {
             let Some(controller) = self.up_to_date_controller() else { continue };
             match request(controller).await.pop() {
                 // The controller resigned in the meantime. Wait for the next one.
-                Some(Err(error)) if error.code == ErrorCode::NOT_CONTROLLER && Instant::now() < until => {}
+                Some(Err(error))
+                    if error.code == ErrorCode::NOT_CONTROLLER && Instant::now() < until => {}
                 Some(Err(error)) => {
                     return Err(ClusterError::Refused { code: error.code, message: error.message });
                 }
@@ -448,27 +496,32 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Whether the cluster has recovered from its faults: all brokers work and know each other, and every partition has a leader and all
-    /// of its replicas in sync. Pass it to [`wait`](Self::wait) before the next test uses a shared cluster.
+    /// Whether the cluster has recovered from its faults: all brokers work and know each other, and
+    /// every partition has a leader and all of its replicas in sync. Pass it to
+    /// [`wait`](Self::wait) before the next test uses a shared cluster.
     pub fn is_recovered(&self) -> bool {
         let works = |broker: &BrokerStatus| {
-            broker.state == BrokerState::Running && !broker.is_in_black_hole && !broker.has_failed_disk
+            broker.state == BrokerState::Running
+                && !broker.is_in_black_hole
+                && !broker.has_failed_disk
         };
         if !self.status().iter().all(works) || !self.all_brokers_known() {
             return false;
         }
         self.registry.cluster_state().topics.iter().all(|(name, topic)| {
-            let is_in_sync =
-                topic.partitions.iter().all(|partition| partition.isr.len() == partition.replicas.len());
+            let is_in_sync = topic
+                .partitions
+                .iter()
+                .all(|partition| partition.isr.len() == partition.replicas.len());
             is_in_sync && self.is_ready(name)
         })
     }
 
-    /// Kills a broker like kill −9 kills a process: its tasks end, its connections are closed, and nothing is flushed. The other brokers
-    /// notice it when its session times out.
+    /// Kills a broker like kill −9 kills a process: its tasks end, its connections are closed, and
+    /// nothing is flushed. The other brokers notice it when its session times out.
     ///
-    /// A killed broker may have lost records. If it was the last in-sync replica of a partition, the partition may have no leader until
-    /// all of its replicas run again.
+    /// A killed broker may have lost records. If it was the last in-sync replica of a partition,
+    /// the partition may have no leader until all of its replicas run again.
     ///
     /// # Errors
     /// [`ClusterError::UnknownBroker`], [`ClusterError::NotRunning`].
@@ -479,31 +532,38 @@ impl EmbeddedCluster {
         Ok(())
     }
 
-    /// Shuts a broker down: its leaderships move to other brokers first, requests that were read are answered, and the logs are closed.
+    /// Shuts a broker down: its leaderships move to other brokers first, requests that were read
+    /// are answered, and the logs are closed.
     ///
     /// # Errors
-    /// Like [`kill`](Self::kill). [`ClusterError::Broker`] if data could not be flushed; the broker has stopped
-    /// anyway.
+    /// Like [`kill`](Self::kill). [`ClusterError::Broker`] if data could not be flushed; the broker
+    /// has stopped anyway.
     pub async fn stop(&self, id: i32) -> Result<(), ClusterError> {
         self.stop_broker(id, true).await
     }
 
-    /// Stops a broker without recording a fault, because shutting down the whole cluster is not one.
+    /// Stops a broker without recording a fault, because shutting down the whole cluster is not
+    /// one.
     async fn stop_broker(&self, id: i32, is_fault: bool) -> Result<(), ClusterError> {
         let _lifecycle_lock = self.member(id)?.lifecycle_lock.lock().await;
         let broker = self.remove_running(id)?;
         if is_fault {
             self.record_state(id, Some(STOPPED));
         }
-        self.runtime.run(broker.shutdown()).await.map_err(|source| ClusterError::Broker { id, source })
+        self.runtime
+            .run(broker.shutdown())
+            .await
+            .map_err(|source| ClusterError::Broker { id, source })
     }
 
-    /// Starts a broker that was killed or stopped, with the same data and ports. When this returns, the broker accepts connections. It
-    /// answers clients as soon as the controller has sent it the metadata. Waits if the broker is being stopped or restarted.
+    /// Starts a broker that was killed or stopped, with the same data and ports. When this returns,
+    /// the broker accepts connections. It answers clients as soon as the controller has sent it the
+    /// metadata. Waits if the broker is being stopped or restarted.
     ///
     /// # Errors
-    /// [`ClusterError::UnknownBroker`], [`ClusterError::StillRunning`], [`ClusterError::Unreachable`] in a
-    /// [`black_hole`](Self::black_hole), and [`ClusterError::Broker`] if the start fails, for example with
+    /// [`ClusterError::UnknownBroker`], [`ClusterError::StillRunning`],
+    /// [`ClusterError::Unreachable`] in a [`black_hole`](Self::black_hole), and
+    /// [`ClusterError::Broker`] if the start fails, for example with
     /// [`fsync_fails`](Self::fsync_fails).
     pub async fn restart(&self, id: i32) -> Result<(), ClusterError> {
         let ClusterMember { config, faults, lifecycle_lock, .. } = self.member(id)?;
@@ -520,10 +580,12 @@ impl EmbeddedCluster {
         Ok(())
     }
 
-    /// Pauses a broker like SIGSTOP pauses a process: it does nothing, its sockets stay open, and data sent to it waits. Other brokers take
-    /// over when its session times out. After [`resume`](Self::resume) it registers again.
+    /// Pauses a broker like SIGSTOP pauses a process: it does nothing, its sockets stay open, and
+    /// data sent to it waits. Other brokers take over when its session times out. After
+    /// [`resume`](Self::resume) it registers again.
     ///
-    /// Pausing a paused broker has no effect. [`kill`](Self::kill) works on a paused broker; [`stop`](Self::stop) resumes it first.
+    /// Pausing a paused broker has no effect. [`kill`](Self::kill) works on a paused broker;
+    /// [`stop`](Self::stop) resumes it first.
     ///
     /// # Errors
     /// Like [`kill`](Self::kill).
@@ -544,19 +606,27 @@ impl EmbeddedCluster {
         self.with_gate(id, TaskGate::open).map(|()| self.record_state(id, None))
     }
 
-    /// Waits up to 30 s until `condition` returns true. `what` names the expected state for the error, for example `wait("a full ISR",
+    /// Waits up to 30 s until `condition` returns true. `what` names the expected state for the
+    /// error, for example `wait("a full ISR",
     /// |cluster| cluster.isr("orders", 0).len() == 3)`.
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] with `what`.
-    pub async fn wait(&self, what: &str, condition: impl Fn(&Self) -> bool) -> Result<(), ClusterError> {
+    pub async fn wait(
+        &self,
+        what: &str,
+        condition: impl Fn(&Self) -> bool,
+    ) -> Result<(), ClusterError> {
         let poll = async move {
             let until = Instant::now() + WAIT_TIMEOUT;
             let mut ticks = interval(POLL_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while !condition(self) {
                 if Instant::now() >= until {
-                    return Err(ClusterError::TimedOut { what: what.to_owned(), waited: WAIT_TIMEOUT });
+                    return Err(ClusterError::TimedOut {
+                        what: what.to_owned(),
+                        waited: WAIT_TIMEOUT,
+                    });
                 }
                 ticks.tick().await;
             }
@@ -570,8 +640,11 @@ impl EmbeddedCluster {
     /// # Errors
     /// The first error of [`stop`](Self::stop). All brokers have stopped anyway.
     pub async fn shutdown(mut self) -> Result<(), ClusterError> {
-        let mut outcome =
-            self.data_dir.iter().try_for_each(DataDir::remove_announcement).map_err(ClusterError::from);
+        let mut outcome = self
+            .data_dir
+            .iter()
+            .try_for_each(DataDir::remove_announcement)
+            .map_err(ClusterError::from);
         self.services.clear();
         loop {
             let (running, controller) = (self.running(), self.controller());
@@ -583,7 +656,9 @@ impl EmbeddedCluster {
     }
 
     fn member(&self, id: i32) -> Result<&ClusterMember, ClusterError> {
-        self.members.get(&id).ok_or_else(|| ClusterError::UnknownBroker { id, known: self.broker_ids() })
+        self.members
+            .get(&id)
+            .ok_or_else(|| ClusterError::UnknownBroker { id, known: self.broker_ids() })
     }
 
     fn remove_running(&self, id: i32) -> Result<Broker, ClusterError> {
@@ -606,14 +681,16 @@ impl EmbeddedCluster {
         acts.then(|| (id, context.controller.clone()))
     }
 
-    /// Returns the controller, unless it still counts a dead, paused or cut-off broker as alive: it would assign partitions to that broker.
+    /// Returns the controller, unless it still counts a dead, paused or cut-off broker as alive: it
+    /// would assign partitions to that broker.
     fn up_to_date_controller(&self) -> Option<Arc<Controller>> {
         let (id, controller) = self.active_controller()?;
         let brokers = self.brokers.lock();
         let cache = brokers.get(&id)?.context().metadata_cache.load();
         let view = self.registry.watch().borrow().clone();
         let counts = |id: &i32| cache.broker(*id).is_some() || view.brokers.contains_key(id);
-        let takes_part = |id: &i32| brokers.get(id).is_some_and(|broker| !is_unavailable(broker.context()));
+        let takes_part =
+            |id: &i32| brokers.get(id).is_some_and(|broker| !is_unavailable(broker.context()));
         self.members.keys().all(|id| takes_part(id) || !counts(id)).then_some(controller)
     }
 
@@ -626,32 +703,45 @@ impl EmbeddedCluster {
         brokers.values().filter(|broker| !is_unavailable(broker.context())).all(knows_all)
     }
 
-    /// Whether all running brokers know the leader of each partition of a topic, and the leaders have their roles. Ignores brokers that are
-    /// paused or in a black hole.
+    /// Whether all running brokers know the leader of each partition of a topic, and the leaders
+    /// have their roles. Ignores brokers that are paused or in a black hole.
     fn is_ready(&self, topic: &str) -> bool {
         let brokers = self.brokers.lock();
         let knows = |context: &BrokerContext| {
             let cache = context.metadata_cache.load();
             let Some(known) = cache.topic(topic) else { return false };
-            known.partitions().iter().all(|known| leads(&brokers, known.leader, topic, known.partition))
+            known
+                .partitions()
+                .iter()
+                .all(|known| leads(&brokers, known.leader, topic, known.partition))
         };
-        brokers.values().map(Broker::context).all(|context| is_unavailable(context) || knows(context))
+        brokers
+            .values()
+            .map(Broker::context)
+            .all(|context| is_unavailable(context) || knows(context))
     }
 
-    /// Describes why a topic is not ready: the partitions without a leader, or else the brokers that do not know it.
+    /// Describes why a topic is not ready: the partitions without a leader, or else the brokers
+    /// that do not know it.
     fn missing_parts(&self, topic: &str) -> Vec<String> {
         let state = self.registry.cluster_state();
         let brokers = self.brokers.lock();
         let partitions = state.topics.get(topic).map_or(&[][..], |topic| &topic.partitions);
         let leaderless = (0..).zip(partitions).filter(|(number, partition)| {
-            let is_here =
-                brokers.get(&partition.leader).is_some_and(|broker| !is_unavailable(broker.context()));
+            let is_here = brokers
+                .get(&partition.leader)
+                .is_some_and(|broker| !is_unavailable(broker.context()));
             !is_here || !leads(&brokers, partition.leader, topic, *number)
         });
         let mut lacking: Vec<String> = leaderless
             .map(|(number, partition)| match partition.leader {
-                0.. => format!("partition {number} waits for its leader, broker {}", partition.leader),
-                _ => format!("partition {number} has no leader among brokers {:?}", partition.replicas),
+                0.. => {
+                    format!("partition {number} waits for its leader, broker {}", partition.leader)
+                }
+                _ => format!(
+                    "partition {number} has no leader among brokers {:?}",
+                    partition.replicas
+                ),
             })
             .collect();
         if lacking.is_empty() {
@@ -667,21 +757,25 @@ impl EmbeddedCluster {
 
 /// Whether a broker leads a partition and has received its role.
 fn leads(brokers: &BTreeMap<i32, Broker>, id: i32, topic: &str, number: i32) -> bool {
-    let partition = brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
+    let partition =
+        brokers.get(&id).map(|broker| broker.context().replica_manager.partition(topic, number));
     matches!(partition, Some(Ok(partition)) if partition.check_leader(-1).is_ok())
 }
 
-/// Whether a broker is paused or in a black hole. Such a broker may not know yet that it was replaced.
+/// Whether a broker is paused or in a black hole. Such a broker may not know yet that it was
+/// replaced.
 fn is_unavailable(context: &BrokerContext) -> bool {
     context.gate.is_closed() || context.faults.host.is_unreachable()
 }
 
-/// Rejects the directory of a single broker or of a cluster with more brokers, because a part of the data would be unavailable.
+/// Rejects the directory of a single broker or of a cluster with more brokers, because a part of
+/// the data would be unavailable.
 fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
     let (fs, path) = (data_dir.file_system(), data_dir.path());
     if fs.exists(&path.join(SINGLE_BROKER_REGISTRY_FILE)) {
         let reason = format!(
-            "{} belongs to a single broker, and cannot become secured or a cluster: use another data directory (--data)",
+            "{} belongs to a single broker, and cannot become secured or a cluster: use another \
+             data directory (--data)",
             path.display()
         );
         return Err(BrokerError::InvalidConfig(reason));
@@ -689,7 +783,8 @@ fn check_data_dir(data_dir: &DataDir, count: usize) -> Result<(), BrokerError> {
     let present = count_brokers(&**fs, path);
     if present > count {
         let reason = format!(
-            "{} has the data of {present} brokers, but the cluster has only {count}: start it with {present} brokers",
+            "{} has the data of {present} brokers, but the cluster has only {count}: start it \
+             with {present} brokers",
             path.display()
         );
         return Err(BrokerError::InvalidConfig(reason));
@@ -706,8 +801,11 @@ fn count_brokers(fs: &dyn FileSystem, path: &Path) -> usize {
 /// Reserves a broker's ports, so that it keeps them while it is down.
 fn reserve(config: &mut BrokerConfig) -> Result<Arc<[PortReservation]>, BrokerError> {
     let reserve = |listener: &mut ListenerConfig| {
-        let failed =
-            |source| BrokerError::Bind { listener: listener.name.clone(), address: listener.bind, source };
+        let failed = |source| BrokerError::Bind {
+            listener: listener.name.clone(),
+            address: listener.bind,
+            source,
+        };
         let reserved = PortReservation::new(listener.bind).map_err(failed)?;
         listener.bind = reserved.address;
         Ok(reserved)
@@ -715,8 +813,9 @@ fn reserve(config: &mut BrokerConfig) -> Result<Arc<[PortReservation]>, BrokerEr
     config.listeners.iter_mut().map(reserve).collect()
 }
 
-/// Reserves a port with a bound socket that does not listen. The system then refuses connections, like on a host without a listener, and
-/// does not assign the port to other sockets. The broker's listener can still bind it, because both sockets set SO_REUSEADDR.
+/// Reserves a port with a bound socket that does not listen. The system then refuses connections,
+/// like on a host without a listener, and does not assign the port to other sockets. The broker's
+/// listener can still bind it, because both sockets set SO_REUSEADDR.
 #[derive(Debug)]
 pub(super) struct PortReservation {
     _socket: Option<socket2::Socket>,
@@ -729,8 +828,11 @@ impl PortReservation {
         if !crate::os::CAN_RESERVE_PORTS {
             return Ok(Self { _socket: None, address });
         }
-        let socket =
-            socket2::Socket::new(socket2::Domain::for_address(address), socket2::Type::STREAM, None)?;
+        let socket = socket2::Socket::new(
+            socket2::Domain::for_address(address),
+            socket2::Type::STREAM,
+            None,
+        )?;
         if address.port() == 0 {
             socket.bind(&address.into())?;
             socket.set_reuse_address(true)?;

@@ -1,4 +1,5 @@
-//! Reads and writes the records of a topic in the logs of its leaders, so that a test needs no client for that.
+//! Reads and writes the records of a topic in the logs of its leaders, so that a test needs no
+//! client for that.
 
 use std::error::Error;
 use std::ops::Range;
@@ -24,9 +25,13 @@ use crate::tasks::{Clock, MAX_TIMEOUT, blocking};
 const READ_BYTES: usize = 4 << 20;
 /// The maximum size of a decompressed batch. Brokers refuse larger ones.
 pub(super) const MAX_BATCH_INFLATED: usize = 256 << 20;
-/// The transient errors of an append, which go away when there is a new leader or when replicas return.
-const PASSING_ERRORS: [ErrorCode; 3] =
-    [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::KAFKA_STORAGE_ERROR];
+/// The transient errors of an append, which go away when there is a new leader or when replicas
+/// return.
+const PASSING_ERRORS: [ErrorCode; 3] = [
+    ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::KAFKA_STORAGE_ERROR,
+];
 
 pub(super) type ReadResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -71,8 +76,9 @@ pub struct StoredRecord {
 impl EmbeddedCluster {
     /// Returns the records of a topic below the high watermarks, sorted by partition and offset.
     ///
-    /// That includes all records that were acknowledged with acks=all, including those of open and aborted transactions. Waits until each
-    /// partition has a leader. Dropping the future has no effect.
+    /// That includes all records that were acknowledged with acks=all, including those of open and
+    /// aborted transactions. Waits until each partition has a leader. Dropping the future has no
+    /// effect.
     ///
     /// ```
     /// # use milena_broker::EmbeddedCluster;
@@ -87,12 +93,14 @@ impl EmbeddedCluster {
     /// ```
     ///
     /// # Errors
-    /// [`ClusterError::UnknownTopic`], [`ClusterError::UnreadableLog`], and [`ClusterError::TimedOut`] if a partition has no leader for 30 s.
+    /// [`ClusterError::UnknownTopic`], [`ClusterError::UnreadableLog`], and
+    /// [`ClusterError::TimedOut`] if a partition has no leader for 30 s.
     pub async fn records(&self, topic: &str) -> Result<Vec<StoredRecord>, ClusterError> {
         self.read_topic(topic, false).await
     }
 
-    /// Like [`records`](Self::records), but only those that a consumer with `isolation.level=read_committed` gets.
+    /// Like [`records`](Self::records), but only those that a consumer with
+    /// `isolation.level=read_committed` gets.
     ///
     /// # Errors
     /// Like [`records`](Self::records).
@@ -105,14 +113,17 @@ impl EmbeddedCluster {
         i32::try_from(self.registry.cluster_state().topics.get(topic)?.partitions.len()).ok()
     }
 
-    /// Appends records to a partition as one batch, and returns the offset of the first one when all in-sync replicas have them.
+    /// Appends records to a partition as one batch, and returns the offset of the first one when
+    /// all in-sync replicas have them.
     ///
-    /// It needs no connection, so faults for clients do not affect it. If the leader changes meanwhile, the records are still written
-    /// exactly once. After an error, or if the future is dropped, they may have been written.
+    /// It needs no connection, so faults for clients do not affect it. If the leader changes
+    /// meanwhile, the records are still written exactly once. After an error, or if the future is
+    /// dropped, they may have been written.
     ///
     /// # Errors
-    /// [`ClusterError::UnknownTopic`]; [`ClusterError::Refused`] for an unknown partition, no records, or records that the topic does not
-    /// accept; [`ClusterError::TimedOut`] if the partition has no leader or too few in-sync replicas for 30 s.
+    /// [`ClusterError::UnknownTopic`]; [`ClusterError::Refused`] for an unknown partition, no
+    /// records, or records that the topic does not accept; [`ClusterError::TimedOut`] if the
+    /// partition has no leader or too few in-sync replicas for 30 s.
     pub async fn produce(
         &self,
         topic: &str,
@@ -133,21 +144,27 @@ impl EmbeddedCluster {
         records: &[NewRecord],
         waited: Duration,
     ) -> Result<i64, ClusterError> {
-        let count =
-            self.partition_count(topic).ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+        let count = self
+            .partition_count(topic)
+            .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
         let refused = |code, message| Err(ClusterError::Refused { code, message });
         if !(0..count).contains(&partition) {
-            let message = format!("topic {topic} has no partition {partition}: use 0 to {}", count - 1);
+            let message =
+                format!("topic {topic} has no partition {partition}: use 0 to {}", count - 1);
             return refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message);
         }
         if is_internal_topic(topic) {
-            return refused(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("only brokers write to {topic}"));
+            return refused(
+                ErrorCode::INVALID_TOPIC_EXCEPTION,
+                format!("only brokers write to {topic}"),
+            );
         }
         if records.is_empty() {
             return refused(ErrorCode::INVALID_RECORD, "no records: pass at least one".to_owned());
         }
         let writing = async {
-            timeout(waited.min(MAX_TIMEOUT), self.write_once(topic, partition, encode(records))).await
+            timeout(waited.min(MAX_TIMEOUT), self.write_once(topic, partition, encode(records)))
+                .await
         };
         self.runtime.run(writing).await.unwrap_or_else(|_| {
             let what = format!("a leader of {topic}-{partition} with enough in-sync replicas");
@@ -155,7 +172,12 @@ impl EmbeddedCluster {
         })
     }
 
-    async fn write_once(&self, topic: &str, partition: i32, batch: Bytes) -> Result<i64, ClusterError> {
+    async fn write_once(
+        &self,
+        topic: &str,
+        partition: i32,
+        batch: Bytes,
+    ) -> Result<i64, ClusterError> {
         let mut appended: Option<SeenAppend> = None;
         loop {
             if let Some(leader) = self.leader_replica(topic, partition) {
@@ -164,7 +186,9 @@ impl EmbeddedCluster {
                         && append.epochs.contains(&leader.epoch_for_offset(*append.offsets.start()))
                 };
                 match appended.as_ref().filter(is_in_log).map(|append| append.offsets.clone()) {
-                    Some(offsets) if leader.high_watermark() > *offsets.end() => return Ok(*offsets.start()),
+                    Some(offsets) if leader.high_watermark() > *offsets.end() => {
+                        return Ok(*offsets.start());
+                    }
                     Some(_) => {}
                     None => appended = self.append(&leader, batch.clone()).await?.or(appended),
                 }
@@ -183,19 +207,29 @@ impl EmbeddedCluster {
         let Some(broker) = self.available_broker(id) else { return Ok(None) };
         let (now_ms, now) = (broker.clock.now_ms(), broker.replica_manager.now());
         let origin = AppendOrigin::Client;
-        let append =
-            LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
+        let append = LeaderAppend {
+            records,
+            origin,
+            check: None,
+            led_since: None,
+            acks_all: true,
+            now_ms,
+            now,
+        };
         let Appended { info, led_since } = match leader.append(append).await {
             Ok(appended) => appended,
             Err(rejection) if PASSING_ERRORS.contains(&rejection.code) => return Ok(None),
             Err(AppendRejection { code, message, .. }) => {
-                let message =
-                    message.unwrap_or_else(|| format!("{} does not accept the records", leader.name()));
+                let message = message
+                    .unwrap_or_else(|| format!("{} does not accept the records", leader.name()));
                 return Err(ClusterError::Refused { code, message });
             }
         };
         let seen = SeenAppend {
-            partition: JournalPartition { topic: leader.topic_id(), number: leader.name().partition },
+            partition: JournalPartition {
+                topic: leader.topic_id(),
+                number: leader.name().partition,
+            },
             offsets: info.first_offset..=info.last_offset,
             epochs: led_since..=leader.leader_epoch(),
             acks: -1,
@@ -210,9 +244,14 @@ impl EmbeddedCluster {
         Ok(Some(seen))
     }
 
-    async fn read_topic(&self, topic: &str, is_committed: bool) -> Result<Vec<StoredRecord>, ClusterError> {
-        let count =
-            self.partition_count(topic).ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+    async fn read_topic(
+        &self,
+        topic: &str,
+        is_committed: bool,
+    ) -> Result<Vec<StoredRecord>, ClusterError> {
+        let count = self
+            .partition_count(topic)
+            .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
         let mut records = Vec::new();
         for partition in 0..count {
             records.extend(self.read_from(topic, partition, 0, is_committed).await?);
@@ -227,11 +266,13 @@ impl EmbeddedCluster {
         offset: i64,
         is_committed: bool,
     ) -> Result<Vec<StoredRecord>, ClusterError> {
-        let read = move |view: &PartitionView<'_>| read_records(view, partition, offset, is_committed);
+        let read =
+            move |view: &PartitionView<'_>| read_records(view, partition, offset, is_committed);
         self.read_partition(topic, partition, read).await
     }
 
-    /// Returns the high watermark, and whether only markers and aborted records lie between `offset` and it.
+    /// Returns the high watermark, and whether only markers and aborted records lie between
+    /// `offset` and it.
     pub(super) async fn check_rest(
         &self,
         topic: &str,
@@ -240,7 +281,8 @@ impl EmbeddedCluster {
     ) -> Result<(i64, bool), ClusterError> {
         let read = move |view: &PartitionView<'_>| {
             let offsets = offset.max(view.log.log_start_offset())..view.high_watermark;
-            let (aborted, mut is_empty) = (view.log.aborted_transactions(offsets.start, offsets.end), true);
+            let (aborted, mut is_empty) =
+                (view.log.aborted_transactions(offsets.start, offsets.end), true);
             read_batches(view, offsets, &mut |batch| {
                 is_empty = batch.is_control() || is_aborted(batch.header(), &aborted);
                 Ok(is_empty)
@@ -260,7 +302,8 @@ impl EmbeddedCluster {
         })
     }
 
-    /// Waits for the leader, and passes its log to `read` on a blocking thread. Repeats that if the leader changes meanwhile.
+    /// Waits for the leader, and passes its log to `read` on a blocking thread. Repeats that if the
+    /// leader changes meanwhile.
     pub(super) async fn read_partition<T: Send + 'static>(
         &self,
         topic: &str,
@@ -270,7 +313,8 @@ impl EmbeddedCluster {
         loop {
             let Some(leader) = self.leader_replica(topic, partition) else {
                 let what = format!("a leader of {topic}-{partition}");
-                self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some()).await?;
+                self.wait(&what, |cluster| cluster.leader_replica(topic, partition).is_some())
+                    .await?;
                 continue;
             };
             let reading = blocking(move || {
@@ -278,7 +322,9 @@ impl EmbeddedCluster {
                 let result = read(&view);
                 view.check().is_ok().then_some(result)
             });
-            if let Some(result) = self.runtime.run(reading).await.map_err(|_| BrokerError::Cancelled)? {
+            if let Some(result) =
+                self.runtime.run(reading).await.map_err(|_| BrokerError::Cancelled)?
+            {
                 return result.map_err(|source| ClusterError::UnreadableLog {
                     topic: topic.to_owned(),
                     partition,
@@ -288,7 +334,8 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Returns the leader's replica, once its high watermark includes the records that former leaders have acknowledged.
+    /// Returns the leader's replica, once its high watermark includes the records that former
+    /// leaders have acknowledged.
     pub(super) fn leader_replica(&self, topic: &str, partition: i32) -> Option<Arc<Partition>> {
         let leader = self.leader(topic, partition)?;
         let context = Arc::clone(self.brokers.lock().get(&leader)?.context());
@@ -347,7 +394,9 @@ fn read_records(
 ) -> ReadResult<Vec<StoredRecord>> {
     let (start, mut records) = (offset.max(view.log.log_start_offset()), Vec::new());
     let (end, aborted) = match is_committed {
-        true => (view.last_stable_offset, view.log.aborted_transactions(start, view.last_stable_offset)),
+        true => {
+            (view.last_stable_offset, view.log.aborted_transactions(start, view.last_stable_offset))
+        }
         false => (view.high_watermark, Vec::new()),
     };
     read_batches(view, start..end, &mut |batch| {
@@ -356,7 +405,8 @@ fn read_records(
         }
         for record in batch.records(MAX_BATCH_INFLATED)? {
             let Record { offset, timestamp, key, value, headers } = record?;
-            // Skip deleted records, because DeleteRecords can move the log start offset into the middle of a batch.
+            // Skip deleted records, because DeleteRecords can move the log start offset into the
+            // middle of a batch.
             if offset >= start {
                 records.push(StoredRecord { partition, offset, timestamp, key, value, headers });
             }

@@ -9,11 +9,12 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::BrokerError;
 
-/// The maximum number of worker threads of a cluster. Tests run in parallel, each with its own cluster. One thread for each core and
-/// cluster would be too many.
+/// The maximum number of worker threads of a cluster. Tests run in parallel, each with its own
+/// cluster. One thread for each core and cluster would be too many.
 const MAX_THREADS: usize = 4;
 
-/// The runtime of a cluster. By default the cluster has its own, so that it outlives the runtime of the test that has started it.
+/// The runtime of a cluster. By default the cluster has its own, so that it outlives the runtime of
+/// the test that has started it.
 #[derive(Debug)]
 pub(super) struct ClusterRuntime {
     handle: Handle,
@@ -41,7 +42,8 @@ impl ClusterRuntime {
         Self { handle: self.handle.clone(), own: None }
     }
 
-    /// Gives `work` the timers, sockets and threads of this runtime. The caller still polls it, on any executor.
+    /// Gives `work` the timers, sockets and threads of this runtime. The caller still polls it, on
+    /// any executor.
     pub(super) async fn run<F: Future>(&self, work: F) -> F::Output {
         let mut work = Box::pin(work);
         poll_fn(|context| {
@@ -64,7 +66,8 @@ impl ClusterRuntime {
 
 impl Drop for ClusterRuntime {
     fn drop(&mut self) {
-        // Shut down in the background. A plain drop would panic in async code, and wait for a disk that hangs.
+        // Shut down in the background. A plain drop would panic in async code, and wait for a disk
+        // that hangs.
         if let Some(own) = self.own.take() {
             own.shutdown_background();
         }

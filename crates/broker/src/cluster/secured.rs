@@ -20,7 +20,8 @@ pub(super) const CLIENT: &str = "client";
 
 const SETUP_FILE: &str = "secured.json";
 /// What a secured cluster writes into its directory.
-pub(super) const SECURED_FILES: [&str; 4] = [SETUP_FILE, "ca.pem", "admin.properties", "client.properties"];
+pub(super) const SECURED_FILES: [&str; 4] =
+    [SETUP_FILE, "ca.pem", "admin.properties", "client.properties"];
 const MAX_SETUP_BYTES: usize = 1024 * 1024;
 /// A setting of the cluster: the id of the setup whose users and ACLs it has received.
 const SETUP_ID: &str = "secured.setup.id";
@@ -34,7 +35,8 @@ const CLIENT_RIGHTS: [(AclOperation, ResourceType); 6] = [
     (AclOperation::Write, ResourceType::TransactionalId),
 ];
 
-/// What a secured cluster keeps in its directory. The CA's key is not kept, so it cannot be misused.
+/// What a secured cluster keeps in its directory. The CA's key is not kept, so it cannot be
+/// misused.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct SecuredSetup {
     id: String,
@@ -61,25 +63,32 @@ impl BrokerCertificate {
         hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
         hosts.sort_unstable();
         hosts.dedup();
-        let failed = |error| BrokerError::InvalidConfig(format!("cannot secure the cluster: {error}"));
+        let failed =
+            |error| BrokerError::InvalidConfig(format!("cannot secure the cluster: {error}"));
         let ca = CertificateAuthority::new().map_err(failed)?;
         let names: Vec<&str> = hosts.iter().map(String::as_str).collect();
-        let IssuedCertificate { certificate, key } = ca.issue("CN=Milena broker", &names).map_err(failed)?;
+        let IssuedCertificate { certificate, key } =
+            ca.issue("CN=Milena broker", &names).map_err(failed)?;
         Ok(Self { hosts, ca: ca.certificate().to_owned(), certificate, key })
     }
 }
 
 impl SecuredSetup {
-    /// Reads the setup of a directory, or creates it in memory if `is_wanted`. `host` is the one that clients connect to. Blocking.
-    pub(super) fn open(dir: &DataDir, is_wanted: bool, host: String) -> Result<Option<Self>, BrokerError> {
+    /// Reads the setup of a directory, or creates it in memory if `is_wanted`. `host` is the one
+    /// that clients connect to. Blocking.
+    pub(super) fn open(
+        dir: &DataDir,
+        is_wanted: bool,
+        host: String,
+    ) -> Result<Option<Self>, BrokerError> {
         let setup = match Self::read(dir)? {
             None if !is_wanted => return Ok(None),
             Some(setup) if setup.tls.hosts.contains(&host) => return Ok(Some(setup)),
             Some(setup) => {
                 tracing::warn!(
                     host,
-                    "the certificate does not cover this host, so a new CA was created: distribute the new \
-                     files to the clients"
+                    "the certificate does not cover this host, so a new CA was created: \
+                     distribute the new files to the clients"
                 );
                 let tls = BrokerCertificate::issue([setup.tls.hosts, vec![host]].concat())?;
                 Self { tls, is_unsaved: true, ..setup }
@@ -100,8 +109,8 @@ impl SecuredSetup {
         if !self.is_unsaved {
             return Ok(());
         }
-        let json =
-            serde_json::to_vec_pretty(self).map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
+        let json = serde_json::to_vec_pretty(self)
+            .map_err(|error| BrokerError::io(SETUP_FILE)(error.into()))?;
         write(dir, SETUP_FILE, OpenMode::CreatePrivate, SecretBytes::new(json).expose())
     }
 
@@ -114,8 +123,8 @@ impl SecuredSetup {
         serde_json::from_slice(json.expose()).map(Some).map_err(|error| {
             // Report only the line number, because the parser's message may quote a password.
             let reason = format!(
-                "line {} is invalid: delete the file and start the secured cluster again to generate new \
-                 passwords",
+                "line {} is invalid: delete the file and start the secured cluster again to \
+                 generate new passwords",
                 error.line()
             );
             BrokerError::CorruptState { path, reason }
@@ -164,20 +173,22 @@ impl SecuredSetup {
         config.set("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN")
     }
 
-    /// Refuses the settings of the user that undo [`configure`](Self::configure), and adds [`ADMIN`] to their super users.
+    /// Refuses the settings of the user that undo [`configure`](Self::configure), and adds
+    /// [`ADMIN`] to their super users.
     pub(super) fn enforce(config: &mut BrokerConfig) -> Result<(), BrokerError> {
         for name in config.listeners.iter().map(|listener| &listener.name) {
             let protocol = config.security.protocol(name);
             if config.is_for_clients(name) && protocol != SecurityProtocol::SaslSsl {
                 return Err(BrokerError::InvalidConfig(format!(
-                    "listener {name} has the protocol {}, but a secured cluster serves clients only with SASL_SSL: change \
-                     `listeners` or listener.security.protocol.map",
+                    "listener {name} has the protocol {}, but a secured cluster serves clients \
+                     only with SASL_SSL: change `listeners` or listener.security.protocol.map",
                     protocol.name()
                 )));
             }
         }
         if !config.authorizer.enabled {
-            let reason = "authorizer.class.name is empty, but a secured cluster checks ACLs: leave it out";
+            let reason =
+                "authorizer.class.name is empty, but a secured cluster checks ACLs: leave it out";
             return Err(BrokerError::InvalidConfig(reason.to_owned()));
         }
         config.authorizer.super_users.push(format!("User:{ADMIN}"));
@@ -191,7 +202,9 @@ impl SecuredSetup {
     /// Adds TLS and the login of [`ADMIN`] or [`CLIENT`].
     pub(super) fn log_in(&self, properties: ClientProperties, user: &str) -> ClientProperties {
         let start = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"";
-        let jaas = Secret::new([start, user, "\" password=\"", self.password(user).expose(), "\";"].concat());
+        let jaas = Secret::new(
+            [start, user, "\" password=\"", self.password(user).expose(), "\";"].concat(),
+        );
         properties
             .set("security.protocol", "SASL_SSL")
             .set("sasl.mechanism", "SCRAM-SHA-256")
@@ -210,7 +223,8 @@ impl SecuredSetup {
             let properties = self.log_in(address.clone(), user);
             let mut parts = Vec::new();
             for (key, value) in properties.iter() {
-                // A line break in a value is `\n`, and a backslash continues the value in the next line.
+                // A line break in a value is `\n`, and a backslash continues the value in the next
+                // line.
                 let separators = ["="].into_iter().chain(std::iter::repeat("\\n\\\n  "));
                 parts.push(key);
                 parts.extend(separators.zip(value.lines()).flat_map(<[&str; 2]>::from));
@@ -227,7 +241,8 @@ impl SecuredSetup {
     }
 }
 
-/// Creates a broker's directory on disk, closed to other users of the machine: ACLs do not protect the files of a log. Blocking.
+/// Creates a broker's directory on disk, closed to other users of the machine: ACLs do not protect
+/// the files of a log. Blocking.
 pub(super) fn create_private_dir(path: &Path) -> Result<(), BrokerError> {
     std::fs::create_dir_all(path).map_err(BrokerError::io(path))?;
     crate::os::restrict_to_owner(path).map_err(BrokerError::io(path))
@@ -235,7 +250,8 @@ pub(super) fn create_private_dir(path: &Path) -> Result<(), BrokerError> {
 
 fn write(dir: &DataDir, name: &str, mode: OpenMode, content: &[u8]) -> Result<(), BrokerError> {
     let path = dir.path().join(name);
-    write_copies_atomically(&**dir.file_system(), &[&path], mode, content).map_err(BrokerError::io(&path))
+    write_copies_atomically(&**dir.file_system(), &[&path], mode, content)
+        .map_err(BrokerError::io(&path))
 }
 
 fn write_secret<S: Serializer>(secret: &Secret, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,7 +1,9 @@
-//! Services: servers of other crates that run with a cluster, such as the schema registry of `milena-schemas`.
+//! Services: servers of other crates that run with a cluster, such as the schema registry of
+//! `milena-schemas`.
 //!
-//! A service has a listener in the cluster's network, so the faults of that network work for it. It reads and writes topics without a
-//! connection, so faults for clients do not affect that, and no report shows it as a client.
+//! A service has a listener in the cluster's network, so the faults of that network work for it. It
+//! reads and writes topics without a connection, so faults for clients do not affect that, and no
+//! report shows it as a client.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -22,7 +24,8 @@ use crate::BrokerError;
 use crate::faults::journal::FaultScope;
 use crate::faults::{FaultGuard, FaultyListener, Host, NetFault};
 
-/// The id of the first service in the network. Further ones count down, so that no broker has their ids.
+/// The id of the first service in the network. Further ones count down, so that no broker has their
+/// ids.
 const FIRST_HOST_ID: i32 = -2;
 
 /// The work of a service. It is dropped when the cluster ends.
@@ -31,7 +34,8 @@ pub type ServiceTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub type ServiceStart =
     Pin<Box<dyn Future<Output = Result<ServiceTask, Box<dyn Error + Send + Sync>>> + Send>>;
 
-/// Describes a service for [`EmbeddedClusterBuilder::service`](super::EmbeddedClusterBuilder::service).
+/// Describes a service for
+/// [`EmbeddedClusterBuilder::service`](super::EmbeddedClusterBuilder::service).
 #[derive(Debug, Clone, Copy)]
 pub struct ServiceSpec {
     /// Its name in messages, such as "schema registry".
@@ -47,7 +51,8 @@ pub(super) struct RunningService {
     name: &'static str,
     host_id: i32,
     address: String,
-    /// The service's future, which a task polls. The cluster drops it itself, so that the port is free when the cluster has ended.
+    /// The service's future, which a task polls. The cluster drops it itself, so that the port is
+    /// free when the cluster has ended.
     work: Arc<Mutex<Option<ServiceTask>>>,
     task: JoinHandle<()>,
 }
@@ -80,7 +85,9 @@ impl ServiceListener {
     ///
     /// # Errors
     /// Usually, no file descriptor is free.
-    pub async fn accept(&mut self) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>> {
+    pub async fn accept(
+        &mut self,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + Send + use<>> {
         let (stream, _) = self.listener.accept().await?;
         stream.set_nodelay(true)?;
         Ok(stream)
@@ -96,7 +103,11 @@ impl ServiceLogs {
     ///
     /// # Errors
     /// Like [`EmbeddedCluster::create_topic`].
-    pub async fn ensure_topic(&self, topic: &str, configs: &[(&str, &str)]) -> Result<(), ClusterError> {
+    pub async fn ensure_topic(
+        &self,
+        topic: &str,
+        configs: &[(&str, &str)],
+    ) -> Result<(), ClusterError> {
         if self.has_topic(topic) {
             return Ok(());
         }
@@ -177,7 +188,9 @@ impl EmbeddedCluster {
 
     fn service(&self, name: &str) -> Result<&RunningService, BrokerError> {
         self.services.iter().find(|service| service.name == name).ok_or_else(|| {
-            BrokerError::InvalidConfig(format!("the cluster has no {name}: start it with that option"))
+            BrokerError::InvalidConfig(format!(
+                "the cluster has no {name}: start it with that option"
+            ))
         })
     }
 
@@ -187,16 +200,20 @@ impl EmbeddedCluster {
         let first = self.member(1)?;
         let Some(listener) = first.config.listeners.first() else { return Ok(()) };
         let bind = SocketAddr::new(listener.bind.ip(), port);
-        let advertised_host = HostPort::parse(&first.bootstrap).map_or("localhost", |at| at.host).to_owned();
+        let advertised_host =
+            HostPort::parse(&first.bootstrap).map_or("localhost", |at| at.host).to_owned();
         let host_id = self.services.last().map_or(FIRST_HOST_ID, |service| service.host_id - 1);
-        let failed = |source| BrokerError::Bind { listener: name.to_owned(), address: bind, source };
+        let failed =
+            |source| BrokerError::Bind { listener: name.to_owned(), address: bind, source };
         let listener =
             Host::new(host_id, Arc::clone(&self.network)).bind(name, bind, true).map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;
         let address = HostPort { host: &advertised_host, port: local.port() }.to_string();
         let listener = ServiceListener { listener, address: local, advertised_host };
         let work = start(listener, ServiceLogs(self.view())).await;
-        let work = Arc::new(Mutex::new(Some(work.map_err(|source| ClusterError::Service { name, source })?)));
+        let work = Arc::new(Mutex::new(Some(
+            work.map_err(|source| ClusterError::Service { name, source })?,
+        )));
         let polled = Arc::clone(&work);
         let task = tokio::spawn(poll_fn(move |context| {
             polled.lock().as_mut().map_or(Poll::Ready(()), |work| work.as_mut().poll(context))

@@ -53,12 +53,14 @@ impl fmt::Display for BrokerState {
 }
 
 impl EmbeddedCluster {
-    /// Returns up to 500 connected clients, sorted by client.id. The brokers count records and silences from the first call on.
+    /// Returns up to 500 connected clients, sorted by client.id. The brokers count records and
+    /// silences from the first call on.
     pub fn clients(&self) -> Vec<ClientStatus> {
         self.clients.status(Instant::now())
     }
 
-    /// Forgets the past silences of the [`clients`](Self::clients). Call it with a fault, to see the effect of that fault alone.
+    /// Forgets the past silences of the [`clients`](Self::clients). Call it with a fault, to see
+    /// the effect of that fault alone.
     #[doc(hidden)]
     pub fn reset_client_silences(&self) {
         self.clients.reset_silences(Instant::now());
@@ -89,7 +91,8 @@ impl EmbeddedCluster {
         self.members.iter().map(status).collect()
     }
 
-    /// Returns the metrics of all brokers that are neither down nor paused. The label `broker` has the id.
+    /// Returns the metrics of all brokers that are neither down nor paused. The label `broker` has
+    /// the id.
     pub async fn metrics(&self) -> Metrics {
         let mut metrics = Metrics::default();
         for id in self.members.keys() {

@@ -10,7 +10,8 @@ use super::records::StoredRecord;
 use super::{ClusterError, EmbeddedCluster, MAX_NAMED_PARTITIONS, WAIT_TIMEOUT};
 use crate::tasks::{BoxFuture, MAX_TIMEOUT};
 
-/// The first look at the cluster has at least this time, so that a short timeout still tells what is there.
+/// The first look at the cluster has at least this time, so that a short timeout still tells what
+/// is there.
 const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See [`EmbeddedCluster::wait_for_records`].
@@ -35,17 +36,19 @@ pub struct GroupWait<'a> {
 }
 
 impl EmbeddedCluster {
-    /// Waits until a topic has at least `count` [committed records](Self::committed_records), and returns all of them. The topic need not
-    /// exist yet.
+    /// Waits until a topic has at least `count` [committed records](Self::committed_records), and
+    /// returns all of them. The topic need not exist yet.
     ///
-    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with [`ClusterError::UnreadableLog`].
+    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with
+    /// [`ClusterError::UnreadableLog`].
     pub fn wait_for_records(&self, topic: &str, count: usize) -> RecordsWait<'_> {
         RecordsWait { cluster: self, topic: topic.to_owned(), count, timeout: WAIT_TIMEOUT }
     }
 
     /// Waits until a group is stable and has a member, or else for the conditions that you add.
     ///
-    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with [`ClusterError::UnreadableLog`].
+    /// The wait fails with [`ClusterError::TimedOut`] after 30 s, or with
+    /// [`ClusterError::UnreadableLog`].
     pub fn wait_for_group(&self, group: &str) -> GroupWait<'_> {
         GroupWait {
             cluster: self,
@@ -56,8 +59,8 @@ impl EmbeddedCluster {
         }
     }
 
-    /// Calls `look` until it returns the awaited value. Until then, `look` returns a description of the current state for the timeout's
-    /// error.
+    /// Calls `look` until it returns the awaited value. Until then, `look` returns a description of
+    /// the current state for the timeout's error.
     async fn poll<'a, T>(
         &self,
         what: String,
@@ -76,7 +79,9 @@ impl EmbeddedCluster {
                     Ok(Err(ClusterError::UnknownTopic(_))) => {
                         "the topic does not exist".clone_into(&mut instead);
                     }
-                    Ok(Err(ClusterError::TimedOut { what, .. })) => instead = format!("missing: {what}"),
+                    Ok(Err(ClusterError::TimedOut { what, .. })) => {
+                        instead = format!("missing: {what}")
+                    }
                     Ok(Err(error)) => return Err(error),
                     Err(_) => {}
                 }
@@ -134,8 +139,8 @@ impl GroupWait<'_> {
         self
     }
 
-    /// Waits until the group has exactly this number of members, and no rebalance is in progress. The group must exist even if the number
-    /// is 0.
+    /// Waits until the group has exactly this number of members, and no rebalance is in progress.
+    /// The group must exist even if the number is 0.
     pub fn members(mut self, count: usize) -> Self {
         self.members = Some(count);
         self
@@ -160,12 +165,15 @@ impl GroupWait<'_> {
         if group.state == "Dead" {
             return Ok(Err("the group does not exist".to_owned()));
         }
-        let members: Vec<&str> = group.members.iter().map(|member| member.client_id.as_str()).collect();
+        let members: Vec<&str> =
+            group.members.iter().map(|member| member.client_id.as_str()).collect();
         let mut found = vec![format!("it is {} with the members {members:?}", group.state)];
-        let behind = group.offsets.iter().filter(|offset| self.is_caught_up && !offset.is_caught_up);
+        let behind =
+            group.offsets.iter().filter(|offset| self.is_caught_up && !offset.is_caught_up);
         found.extend(behind.take(MAX_NAMED_PARTITIONS).map(|offset| {
-            let committed =
-                offset.committed.map_or_else(|| "no commit".to_owned(), |at| format!("committed {at}"));
+            let committed = offset
+                .committed
+                .map_or_else(|| "no commit".to_owned(), |at| format!("committed {at}"));
             format!("{}-{}: {committed}, end {}", offset.topic, offset.partition, offset.end)
         }));
         Ok(Err(found.join("; ")))
@@ -185,7 +193,9 @@ impl<'a> IntoFuture for GroupWait<'a> {
                 (None, false) => "to be stable".to_owned(),
             };
             self.cluster
-                .poll(format!("group {} {goal}", self.group), self.timeout, || Box::pin(self.look()))
+                .poll(format!("group {} {goal}", self.group), self.timeout, || {
+                    Box::pin(self.look())
+                })
                 .await
         })
     }

@@ -25,15 +25,20 @@ impl DynamicSettings {
         self.set_acl(acl, None);
     }
 
-    /// Stores an ACL as a dynamic setting of its resource pattern. The setting's name encodes the ACL's other fields, and its value is
-    /// empty.
+    /// Stores an ACL as a dynamic setting of its resource pattern. The setting's name encodes the
+    /// ACL's other fields, and its value is empty.
     fn set_acl(&mut self, acl: &AclBinding, value: Option<String>) {
         let resource = SettingResource::Acl {
             resource_type: acl.pattern.resource_type.code(),
             pattern_type: acl.pattern.pattern_type.code(),
             name: acl.pattern.name.clone(),
         };
-        let name = serde_json::json!([acl.principal, acl.host, acl.operation.code(), acl.permission.code()]);
+        let name = serde_json::json!([
+            acl.principal,
+            acl.host,
+            acl.operation.code(),
+            acl.permission.code()
+        ]);
         self.set(&resource, &name.to_string(), value);
     }
 }
@@ -49,7 +54,8 @@ pub(crate) struct AclIndex {
 #[derive(Debug, Clone, Default)]
 struct AclsOfType {
     literal: AclsByName,
-    /// The prefixed ACLs, grouped by the length of the prefix. A name needs one lookup for each length in use.
+    /// The prefixed ACLs, grouped by the length of the prefix. A name needs one lookup for each
+    /// length in use.
     prefixed: BTreeMap<usize, AclsByName>,
 }
 
@@ -74,11 +80,13 @@ impl AclIndex {
         {
             let (operation, permission) =
                 (AclOperation::from_code(operation), AclPermission::from_code(permission));
-            let acl = AclBinding { pattern: pattern.clone(), principal, host, operation, permission };
+            let acl =
+                AclBinding { pattern: pattern.clone(), principal, host, operation, permission };
             let addresses = parse_acl_host(&acl.host);
             acls.0.entry(acl.principal.clone()).or_default().push(IndexedAcl { acl, addresses });
         }
-        let (name, of_type) = (pattern.name.as_str(), self.by_type.entry(pattern.resource_type).or_default());
+        let (name, of_type) =
+            (pattern.name.as_str(), self.by_type.entry(pattern.resource_type).or_default());
         let by_name = match pattern.pattern_type {
             PatternType::Prefixed => of_type.prefixed.entry(name.len()).or_default(),
             _ => &mut of_type.literal,
@@ -99,25 +107,33 @@ impl AclIndex {
         name: &str,
     ) -> impl Iterator<Item = &AclsOfPattern> {
         self.by_type.get(&resource_type).into_iter().flat_map(move |of_type| {
-            let literal = [name, ALL_NAMES].into_iter().filter_map(|name| of_type.literal.get(name));
+            let literal =
+                [name, ALL_NAMES].into_iter().filter_map(|name| of_type.literal.get(name));
             let lengths = of_type.prefixed.range(..=name.len());
-            let prefixed = lengths.filter_map(|(length, by_name)| by_name.get(name.get(..*length)?));
+            let prefixed =
+                lengths.filter_map(|(length, by_name)| by_name.get(name.get(..*length)?));
             literal.chain(prefixed).map(Arc::as_ref)
         })
     }
 
     /// Returns the ACLs of all patterns of a resource type.
-    pub(crate) fn of_type(&self, resource_type: ResourceType) -> impl Iterator<Item = &AclsOfPattern> {
+    pub(crate) fn of_type(
+        &self,
+        resource_type: ResourceType,
+    ) -> impl Iterator<Item = &AclsOfPattern> {
         let of_type = self.by_type.get(&resource_type).into_iter();
-        let by_name = of_type.flat_map(|of_type| of_type.prefixed.values().chain([&of_type.literal]));
+        let by_name =
+            of_type.flat_map(|of_type| of_type.prefixed.values().chain([&of_type.literal]));
         by_name.flat_map(HashMap::values).map(Arc::as_ref)
     }
 
     /// Returns all ACLs, sorted by pattern.
     pub(crate) fn all(&self) -> Vec<&AclBinding> {
         let patterns = self.by_type.keys().flat_map(|resource_type| self.of_type(*resource_type));
-        let mut all: Vec<_> =
-            patterns.flat_map(|acls| acls.0.values().flatten()).map(|indexed| &indexed.acl).collect();
+        let mut all: Vec<_> = patterns
+            .flat_map(|acls| acls.0.values().flatten())
+            .map(|indexed| &indexed.acl)
+            .collect();
         all.sort_unstable();
         all
     }
@@ -125,8 +141,13 @@ impl AclIndex {
 
 impl AclsOfPattern {
     /// Returns the ACLs whose principal and host match a client.
-    pub(crate) fn of_client(&self, principal: &str, address: IpAddr) -> impl Iterator<Item = &AclBinding> {
-        let of_principal = [principal, ALL_USERS].into_iter().filter_map(|name| self.0.get(name)).flatten();
+    pub(crate) fn of_client(
+        &self,
+        principal: &str,
+        address: IpAddr,
+    ) -> impl Iterator<Item = &AclBinding> {
+        let of_principal =
+            [principal, ALL_USERS].into_iter().filter_map(|name| self.0.get(name)).flatten();
         let has_host = move |indexed: &&IndexedAcl| match indexed.addresses {
             Some(addresses) => addresses.contains(&address.to_canonical()),
             None => indexed.acl.host == ALL_HOSTS,
@@ -138,6 +159,10 @@ impl AclsOfPattern {
 /// Parses an IP address or a CIDR block (KIP-1276).
 pub(crate) fn parse_acl_host(host: &str) -> Option<IpNet> {
     let address = host.parse().map(|address: IpAddr| address.to_canonical().into());
-    // Clients are compared by their IPv4 address, so a block of IPv4-mapped addresses would never match.
-    address.or_else(|_| host.parse()).ok().filter(|block: &IpNet| block.addr() == block.addr().to_canonical())
+    // Clients are compared by their IPv4 address, so a block of IPv4-mapped addresses would never
+    // match.
+    address
+        .or_else(|_| host.parse())
+        .ok()
+        .filter(|block: &IpNet| block.addr() == block.addr().to_canonical())
 }

@@ -25,12 +25,15 @@ use crate::tasks::open_files;
 pub(crate) const DEFAULT_REPLICA_LAG_TIME_MAX: Duration = Duration::from_secs(30);
 
 settings! {
-    /// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`, except where a comment says otherwise.
+    /// The configuration of a broker. Names and defaults are those of Kafka's `server.properties`,
+    /// except where a comment says otherwise.
     ///
     /// # Retention
-    /// A data directory remembers the settings that determine how long data is kept: those for retention, compaction and segments, the
-    /// expiry of offsets and producers, and `delete.topic.enable`. A later start uses them in place of the defaults. To return to a
-    /// default, pass it to [`set`](Self::set), because a field that has its default value counts as not set.
+    /// A data directory remembers the settings that determine how long data is kept: those for
+    /// retention, compaction and segments, the expiry of offsets and producers, and
+    /// `delete.topic.enable`. A later start uses them in place of the defaults. To return to a
+    /// default, pass it to [`set`](Self::set), because a field that has its default value counts as
+    /// not set.
     #[non_exhaustive]
     pub struct BrokerConfig;
     parts {
@@ -50,48 +53,58 @@ settings! {
         pub data_dir: PathBuf = PathBuf::new(),
         /// The file system of `data_dir`: the disk, memory, or a disk with faults.
         pub file_system: SharedFileSystem = RealFileSystem::shared(),
-        /// Limit for open log files. Files above it are closed, and opened again when they are used, so a broker can have more partitions
-        /// than that. `None`: about a quarter of the files that the process may open (`ulimit -n`), for all its brokers together. Kafka
-        /// keeps all segments open.
+        /// Limit for open log files. Files above it are closed, and opened again when they are
+        /// used, so a broker can have more partitions than that. `None`: about a quarter of the
+        /// files that the process may open (`ulimit -n`), for all its brokers together. Kafka keeps
+        /// all segments open.
         pub max_open_log_files: Option<usize> = None,
         /// `listeners` and `advertised.listeners`: at least one.
         pub listeners: Vec<ListenerConfig> = vec![ListenerConfig::loopback(0)],
         pub(crate) declared_listeners: DeclaredListeners = DeclaredListeners::default(),
-        /// A listener that only brokers can log in to, and the only one that accepts the controller's requests. A cluster adds it on
-        /// 127.0.0.1. It is not the setting `inter.broker.listener.name`, whose listener serves clients, as in Kafka.
+        /// A listener that only brokers can log in to, and the only one that accepts the
+        /// controller's requests. A cluster adds it on 127.0.0.1. It is not the setting
+        /// `inter.broker.listener.name`, whose listener serves clients, as in Kafka.
         pub inter_broker_listener_name: Option<String> = None,
         /// See [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
         pub(crate) tool_listener_name: Option<String> = None,
-        /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect here, such as `num.io.threads`.
+        /// The settings of Kafka that [`set`](Self::set) has accepted although they have no effect
+        /// here, such as `num.io.threads`.
         pub stored_settings: BTreeMap<String, String> = BTreeMap::new(),
-        /// The settings that have no effect here, which the broker lists in a warning at startup. Clear this if you report them yourself.
+        /// The settings that have no effect here, which the broker lists in a warning at startup.
+        /// Clear this if you report them yourself.
         pub ignored_settings: BTreeSet<String> = BTreeSet::new(),
-        /// The names that [`set`](Self::set) has changed. They override what the data directory [remembers](Self#retention).
+        /// The names that [`set`](Self::set) has changed. They override what the data directory
+        /// [remembers](Self#retention).
         #[doc(hidden)]
         pub explicit_settings: BTreeSet<&'static str> = BTreeSet::new(),
         /// The names that were set among those that share a field, such as `log.retention.hours`.
         pub(crate) synonyms: BTreeSet<&'static str> = BTreeSet::new(),
-        /// The id of a new cluster, as in `kafka-storage format`. A data directory with another id is an error. `None`: a random id.
+        /// The id of a new cluster, as in `kafka-storage format`. A data directory with another id
+        /// is an error. `None`: a random id.
         pub cluster_id: Option<String> = None,
         /// Defaults of the topic settings.
         pub log: LogConfig = LogConfig::default(),
         /// When to sync appended records.
         pub fsync: FsyncPolicy = FsyncPolicy::default(),
-        /// Memory limit for the records in fetch responses to clients, until they are written. It does not apply to followers.
+        /// Memory limit for the records in fetch responses to clients, until they are written. It
+        /// does not apply to followers.
         ///
-        /// Near the limit, responses get smaller, down to the one batch that each response must have (KIP-74); a response waits until there
-        /// is memory for it. A quarter of the memory is reserved for batches of at most a sixteenth of it. A batch that is larger than the
-        /// rest gets the memory when no other batch uses it, and may exceed the limit.
+        /// Near the limit, responses get smaller, down to the one batch that each response must
+        /// have (KIP-74); a response waits until there is memory for it. A quarter of the memory is
+        /// reserved for batches of at most a sixteenth of it. A batch that is larger than the rest
+        /// gets the memory when no other batch uses it, and may exceed the limit.
         ///
-        /// When responses have waited for a second, the broker closes the connection of a client that has read nothing for 250 ms, or less
-        /// than 8 MiB per second.
+        /// When responses have waited for a second, the broker closes the connection of a client
+        /// that has read nothing for 250 ms, or less than 8 MiB per second.
         pub fetch_memory: usize = 64 << 20,
         /// TLS and SASL of the listeners. Change it with [`set`](Self::set).
         pub security: SecurityConfig = SecurityConfig::default(),
-        /// SCRAM users, which each start creates or updates. Kafka: `kafka-storage format --add-scram`.
+        /// SCRAM users, which each start creates or updates. Kafka:
+        /// `kafka-storage format --add-scram`.
         #[doc(hidden)]
         pub scram_users: Vec<ScramUser> = Vec::new(),
-        /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce the APIs for them.
+        /// Takes the metrics of clients (KIP-714). Without a receiver, the broker does not announce
+        /// the APIs for them.
         pub telemetry_receiver: Option<TelemetryReceiver> = None,
     }
 
@@ -109,7 +122,8 @@ settings! {
     "default.replication.factor" default_replication_factor: i16 = 1, int(1..);
     /// Number of partitions of __consumer_offsets.
     ///
-    /// Their leaders are the group coordinators. Kafka's default is 50, which a few brokers in one process do not need.
+    /// Their leaders are the group coordinators. Kafka's default is 50, which a few brokers in one
+    /// process do not need.
     "offsets.topic.num.partitions" offsets_topic_num_partitions: i32 = 6, int(1..);
     /// Replication factor of __consumer_offsets, at most the number of brokers.
     ///
@@ -159,7 +173,8 @@ settings! {
 }
 
 impl BrokerConfig {
-    /// A broker with id 1 and its data in `data_dir`. It listens on 127.0.0.1, on a port that the system chooses.
+    /// A broker with id 1 and its data in `data_dir`. It listens on 127.0.0.1, on a port that the
+    /// system chooses.
     #[must_use]
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
         Self { data_dir: data_dir.into(), ..Self::defaults() }
@@ -173,20 +188,21 @@ impl BrokerConfig {
 
     /// The name of the listener for requests between brokers.
     pub(crate) fn inter_broker_listener(&self) -> &str {
-        let first = || self.listeners.first().map_or(DEFAULT_LISTENER, |listener| listener.name.as_str());
+        let first =
+            || self.listeners.first().map_or(DEFAULT_LISTENER, |listener| listener.name.as_str());
         self.inter_broker_listener_name.as_deref().unwrap_or_else(first)
     }
 
     /// Whether the broker checks ACLs, or has a listener with TLS or a login.
     pub fn is_secured(&self) -> bool {
         self.authorizer.enabled
-            || self
-                .listeners
-                .iter()
-                .any(|listener| self.security.protocol(&listener.name) != SecurityProtocol::Plaintext)
+            || self.listeners.iter().any(|listener| {
+                self.security.protocol(&listener.name) != SecurityProtocol::Plaintext
+            })
     }
 
-    /// Whether clients use a listener. All listeners except `inter_broker_listener_name` are for clients.
+    /// Whether clients use a listener. All listeners except `inter_broker_listener_name` are for
+    /// clients.
     pub(crate) fn is_for_clients(&self, listener: &str) -> bool {
         self.inter_broker_listener_name.as_deref() != Some(listener)
     }
@@ -206,10 +222,13 @@ impl BrokerConfig {
             if self.listeners[..index].iter().any(|other| other.name == listener.name) {
                 return invalid(format!("two listeners are named {}", listener.name));
             }
-            if let Some(host) = listener.advertised_host.as_deref().filter(|host| bare_host(host).is_none()) {
+            if let Some(host) =
+                listener.advertised_host.as_deref().filter(|host| bare_host(host).is_none())
+            {
                 let name = &listener.name;
                 return invalid(format!(
-                    "the advertised host of listener {name} is `{host}`: expected a name or an address, without a port"
+                    "the advertised host of listener {name} is `{host}`: expected a name or an \
+                     address, without a port"
                 ));
             }
         }
@@ -219,28 +238,34 @@ impl BrokerConfig {
             &self.declared_listeners,
         )?;
         if self.num_partitions < 1 {
-            return invalid(format!("num.partitions is {}, but must be at least 1", self.num_partitions));
+            return invalid(format!(
+                "num.partitions is {}, but must be at least 1",
+                self.num_partitions
+            ));
         }
         if self.leader_imbalance_check_interval.is_zero() {
             return invalid(
-                "leader.imbalance.check.interval.seconds is 0, but must be greater than 0".to_owned(),
+                "leader.imbalance.check.interval.seconds is 0, but must be greater than 0"
+                    .to_owned(),
             );
         }
         let (min, max) = (self.groups.min_session_timeout, self.groups.max_session_timeout);
         if min > max {
             return invalid(format!(
-                "group.min.session.timeout.ms is {} and group.max.session.timeout.ms {}, but the maximum must not be less than the minimum",
+                "group.min.session.timeout.ms is {} and group.max.session.timeout.ms {}, but the \
+                 maximum must not be less than the minimum",
                 min.as_millis(),
                 max.as_millis()
             ));
         }
         self.groups.consumer.validate()?;
         self.share.validate(&BTreeMap::new()).map_err(BrokerError::InvalidConfig)?;
-        let (partitions, factor) = (self.offsets_topic_num_partitions, self.offsets_topic_replication_factor);
+        let (partitions, factor) =
+            (self.offsets_topic_num_partitions, self.offsets_topic_replication_factor);
         if partitions < 1 || factor < 1 {
             return invalid(format!(
-                "offsets.topic.num.partitions is {partitions} and offsets.topic.replication.factor {factor}, but both must be \
-                 at least 1"
+                "offsets.topic.num.partitions is {partitions} and \
+                 offsets.topic.replication.factor {factor}, but both must be at least 1"
             ));
         }
         Ok(())
@@ -270,13 +295,15 @@ settings! {
     fields {
         /// Time limit for the TLS handshake and the login of a new connection. Kafka has none.
         ///
-        /// At most 128 connections of a listener are in this state, with at most 48 MiB together. While more are waiting, the limit is 1 s.
+        /// At most 128 connections of a listener are in this state, with at most 48 MiB together.
+        /// While more are waiting, the limit is 1 s.
         pub login_timeout: Duration = Duration::from_secs(10),
         /// A connection is closed if the client reads nothing of a response for this long.
         pub write_timeout: Duration = Duration::from_secs(30),
         /// Number of requests of one connection that are read before the first one is answered.
         pub max_pipelined_requests: usize = 64,
-        /// Memory limit for the requests and responses of one connection. A single larger one is allowed.
+        /// Memory limit for the requests and responses of one connection. A single larger one is
+        /// allowed.
         pub max_pipelined_bytes: usize = 4 * 1024 * 1024,
         /// The limit for the listener between brokers, to which `max.connections` does not apply.
         pub(crate) max_broker_connections: usize = 20_000,
@@ -288,21 +315,25 @@ settings! {
     "socket.request.max.bytes" request_max_bytes: usize = 100 * 1024 * 1024, int(1..);
     /// Memory limit in bytes for all requests that are received but not handled yet.
     ///
-    /// Per broker. A request of a client counts from the arrival of its first 64 KiB. Smaller requests do not count, nor do those on the
-    /// inter-broker listener. Kafka's default is no limit; this one fits a laptop.
+    /// Per broker. A request of a client counts from the arrival of its first 64 KiB. Smaller
+    /// requests do not count, nor do those on the inter-broker listener. Kafka's default is no
+    /// limit; this one fits a laptop.
     ///
-    /// At the limit, the broker does not read a request until there is memory for all of it. A quarter of the memory is reserved for
-    /// requests of at most a sixteenth of it. A request that is larger than the rest gets the memory when no other request uses it.
+    /// At the limit, the broker does not read a request until there is memory for all of it. A
+    /// quarter of the memory is reserved for requests of at most a sixteenth of it. A request that
+    /// is larger than the rest gets the memory when no other request uses it.
     ///
-    /// When requests have waited for a second, the broker closes the connection of a client that has sent nothing for 250 ms, or less than
-    /// 8 MiB per second.
+    /// When requests have waited for a second, the broker closes the connection of a client that
+    /// has sent nothing for 250 ms, or less than 8 MiB per second.
     "queued.max.request.bytes" queued_max_request_bytes: usize = 256 * 1024 * 1024, BYTES_OR_UNLIMITED;
     /// Maximum number of connections of each listener for clients.
     ///
-    /// At the limit, a new connection replaces the one that has been idle longest. If none has been idle for a second, the new one waits,
-    /// as it always does in Kafka. Kafka's default is no limit.
+    /// At the limit, a new connection replaces the one that has been idle longest. If none has been
+    /// idle for a second, the new one waits, as it always does in Kafka. Kafka's default is no
+    /// limit.
     ///
-    /// All listeners together use at most three quarters of the files that the process may open (`ulimit -n`), because the logs need some.
+    /// All listeners together use at most three quarters of the files that the process may open
+    /// (`ulimit -n`), because the logs need some.
     "max.connections" max_connections: usize = 20_000, int(0..), dynamic;
     /// Maximum number of connections of each listener from one address.
     ///
@@ -330,14 +361,21 @@ settings! {
 const BYTES_OR_UNLIMITED: Custom<usize> = Custom {
     config_type: ConfigType::Long,
     parse: |text| {
-        Some(usize::try_from(text.parse::<i64>().ok()?).ok().filter(|bytes| *bytes > 0).unwrap_or(usize::MAX))
+        Some(
+            usize::try_from(text.parse::<i64>().ok()?)
+                .ok()
+                .filter(|bytes| *bytes > 0)
+                .unwrap_or(usize::MAX),
+        )
     },
     format: |bytes| i64::try_from(*bytes).unwrap_or(-1).to_string(),
     expected: "a whole number, or -1 for no limit",
 };
 const MILLIS_OR_NEVER: Custom<Duration> = Custom {
     config_type: ConfigType::Long,
-    parse: |text| Some(u64::try_from(text.parse::<i64>().ok()?).map_or(Duration::MAX, Duration::from_millis)),
+    parse: |text| {
+        Some(u64::try_from(text.parse::<i64>().ok()?).map_or(Duration::MAX, Duration::from_millis))
+    },
     format: |time| i64::try_from(time.as_millis()).unwrap_or(-1).to_string(),
     expected: "a whole number of milliseconds, or -1 for no limit",
 };
@@ -347,7 +385,8 @@ settings! {
     #[non_exhaustive]
     pub struct TransactionConfig: Default;
     fields {
-        /// The first epoch of a new transactional id: 0. A value near 32,766 tests producers whose epochs run out.
+        /// The first epoch of a new transactional id: 0. A value near 32,766 tests producers whose
+        /// epochs run out.
         pub first_producer_epoch: i16 = 0,
     }
 
@@ -403,8 +442,10 @@ settings! {
 }
 
 /// The value of `authorizer.class.name` that turns the authorizer on.
-pub(crate) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-/// Kafka's authorizers for ZooKeeper decide like the standard one. They only keep the ACLs elsewhere.
+pub(crate) const STANDARD_AUTHORIZER: &str =
+    "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+/// Kafka's authorizers for ZooKeeper decide like the standard one. They only keep the ACLs
+/// elsewhere.
 const AUTHORIZER_CLASS: Choice<bool> = one_of(&[
     (STANDARD_AUTHORIZER, true),
     ("kafka.security.authorizer.AclAuthorizer", true),
@@ -425,7 +466,8 @@ const SUPER_USERS: Custom<Vec<String>> = Custom {
 };
 
 settings! {
-    /// The rates of replication throttles (KIP-73). `ReplicationQuota` reads only their dynamic values.
+    /// The rates of replication throttles (KIP-73). `ReplicationQuota` reads only their dynamic
+    /// values.
     pub(crate) struct ThrottleConfig: Default;
 
     /// Bytes per second for throttled replicas that are not in sync.

@@ -14,12 +14,13 @@ pub(crate) type SettingValues = BTreeMap<String, String>;
 
 pub(super) static NO_SETTINGS: SettingValues = BTreeMap::new();
 
-/// What a setting belongs to. There is no variant for topics: their settings are stored in the topic's own state, so that they are created
-/// and deleted with it.
+/// What a setting belongs to. There is no variant for topics: their settings are stored in the
+/// topic's own state, so that they are created and deleted with it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum SettingResource {
-    /// The resource pattern that a set of ACLs applies to. The two types are stored as their numeric codes in Kafka's protocol.
+    /// The resource pattern that a set of ACLs applies to. The two types are stored as their
+    /// numeric codes in Kafka's protocol.
     Acl { resource_type: i8, pattern_type: i8, name: String },
     /// One broker, or with `None` the defaults of all brokers.
     Broker(Option<i32>),
@@ -82,11 +83,17 @@ impl DynamicSettings {
 
     /// The dynamic defaults of all brokers, overridden by the settings of one.
     pub(crate) fn of_broker(&self, id: i32) -> SettingValues {
-        [None, Some(id)].into_iter().flat_map(|id| self.of(&SettingResource::Broker(id)).clone()).collect()
+        [None, Some(id)]
+            .into_iter()
+            .flat_map(|id| self.of(&SettingResource::Broker(id)).clone())
+            .collect()
     }
 
     /// Returns the resources whose settings differ from those in `old`.
-    pub(crate) fn changed_since<'a>(&'a self, old: &'a Self) -> impl Iterator<Item = &'a SettingResource> {
+    pub(crate) fn changed_since<'a>(
+        &'a self,
+        old: &'a Self,
+    ) -> impl Iterator<Item = &'a SettingResource> {
         changed_entries(&old.0, &self.0).into_iter().map(|(resource, _)| &**resource)
     }
 }

@@ -1,5 +1,5 @@
-//! The settings of groups. [`GroupConfig`] has the broker's defaults, and [`GroupConfigs`] adds the overrides of individual groups (Kafka:
-//! `GroupCoordinatorConfig`, `GroupConfigManager`).
+//! The settings of groups. [`GroupConfig`] has the broker's defaults, and [`GroupConfigs`] adds the
+//! overrides of individual groups (Kafka: `GroupCoordinatorConfig`, `GroupConfigManager`).
 
 use std::time::Duration;
 
@@ -44,15 +44,19 @@ settings! {
 }
 
 settings! {
-    /// The settings of groups of the consumer protocol (KIP-848), whose names begin with `group.consumer`.
+    /// The settings of groups of the consumer protocol (KIP-848), whose names begin with
+    /// `group.consumer`.
     #[non_exhaustive]
     pub struct ConsumerGroupConfig: Default;
     fields {
-        /// `group.consumer.session.timeout.ms`: a member without a heartbeat for this time is removed.
+        /// `group.consumer.session.timeout.ms`: a member without a heartbeat for this time is
+        /// removed.
         pub session_timeout: BoundedTime = BoundedTime::seconds(45, 45, 60),
-        /// `group.consumer.heartbeat.interval.ms`: the interval that members get from the coordinator.
+        /// `group.consumer.heartbeat.interval.ms`: the interval that members get from the
+        /// coordinator.
         pub heartbeat_interval: BoundedTime = BoundedTime::seconds(5, 5, 15),
-        /// `group.consumer.assignment.interval.ms`: the shortest time between two assignments of a group (KIP-1263).
+        /// `group.consumer.assignment.interval.ms`: the shortest time between two assignments of a
+        /// group (KIP-1263).
         pub assignment_interval: BoundedTime = BoundedTime::seconds(1, 0, 15),
     }
 
@@ -93,7 +97,9 @@ settings! {
 
 const ASSIGNORS: Custom<Vec<ConsumerGroupAssignor>> = Custom {
     config_type: ConfigType::List,
-    parse: |list| list.split(',').map(|name| ConsumerGroupAssignor::from_name(name.trim())).collect(),
+    parse: |list| {
+        list.split(',').map(|name| ConsumerGroupAssignor::from_name(name.trim())).collect()
+    },
     format: |assignors| Vec::from_iter(assignors.iter().map(|assignor| assignor.name())).join(","),
     expected: "a list of uniform and range",
 };
@@ -109,9 +115,11 @@ impl ConsumerGroupConfig {
         for setting in GroupSetting::all() {
             let (name, time) = (setting.name, (setting.broker_value)(self));
             if !(time.min..=time.max).contains(&time.value) {
-                let (value, min, max) = (time.value.as_millis(), time.min.as_millis(), time.max.as_millis());
+                let (value, min, max) =
+                    (time.value.as_millis(), time.min.as_millis(), time.max.as_millis());
                 return Err(BrokerError::InvalidConfig(format!(
-                    "group.{name} is {value}, but must be from {min} to {max}, the limits for groups"
+                    "group.{name} is {value}, but must be from {min} to {max}, the limits for \
+                     groups"
                 )));
             }
         }
@@ -248,10 +256,12 @@ impl GroupSetting {
         &GROUP_SETTINGS
     }
 
-    /// Checks the overrides of a group. [`ShareConfig::validate`] checks the limits of share groups.
+    /// Checks the overrides of a group. [`ShareConfig::validate`] checks the limits of share
+    /// groups.
     ///
     /// # Errors
-    /// The message for an unknown name, for a value that is not within the broker's limits, or for heartbeats that cannot keep a session.
+    /// The message for an unknown name, for a value that is not within the broker's limits, or for
+    /// heartbeats that cannot keep a session.
     pub(crate) fn validate(overrides: &SettingValues, config: &GroupConfig) -> Result<(), String> {
         for (name, value) in
             overrides.iter().filter(|(name, _)| !BOUNDED_SHARE_SETTINGS.contains(&name.as_str()))
@@ -285,7 +295,8 @@ fn parse(value: &str) -> Option<Duration> {
     value.trim().parse().ok().map(Duration::from_millis)
 }
 
-/// The broker's settings for groups, and the overrides of individual groups. A clone shares the overrides.
+/// The broker's settings for groups, and the overrides of individual groups. A clone shares the
+/// overrides.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct GroupConfigs {
     pub(crate) broker: GroupConfig,
@@ -322,10 +333,13 @@ impl GroupConfigs {
         }
     }
 
-    /// The times for a group. An override outside of the broker's limits is moved to the nearest one.
+    /// The times for a group. An override outside of the broker's limits is moved to the nearest
+    /// one.
     pub(crate) fn consumer_times(&self, group_id: &str) -> ConsumerGroupTimes {
-        let dynamic =
-            self.overrides.broker_value("group.consumer.assignment.interval.ms").map(Duration::from_millis);
+        let dynamic = self
+            .overrides
+            .broker_value("group.consumer.assignment.interval.ms")
+            .map(Duration::from_millis);
         ConsumerGroupTimes::new(
             &self.broker.consumer,
             self.overrides.load().group_settings(group_id),

@@ -1,4 +1,5 @@
-//! [`ListenerConfig`], and [`DeclaredListeners`]: the settings that name listeners. Their order does not matter.
+//! [`ListenerConfig`], and [`DeclaredListeners`]: the settings that name listeners. Their order
+//! does not matter.
 
 use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
 
@@ -45,7 +46,8 @@ pub(crate) struct DeclaredListeners {
     all: Option<Vec<ListenerConfig>>,
     /// `advertised.listeners`.
     advertised: Vec<AdvertisedAddress>,
-    /// `controller.listener.names`. Kafka serves no clients there, and the controller needs no port here. So these are never opened.
+    /// `controller.listener.names`. Kafka serves no clients there, and the controller needs no port
+    /// here. So these are never opened.
     pub(super) of_controller: Vec<String>,
     /// Whether `process.roles` has the controller, if it was set.
     is_controller: Option<bool>,
@@ -63,8 +65,8 @@ struct AdvertisedAddress {
 }
 
 impl DeclaredListeners {
-    /// Records one of these settings, and updates `listeners`. Returns true if the setting needs no other place. Blocking if a host name
-    /// must be resolved.
+    /// Records one of these settings, and updates `listeners`. Returns true if the setting needs no
+    /// other place. Blocking if a host name must be resolved.
     pub(super) fn set(
         &mut self,
         listeners: &mut Vec<ListenerConfig>,
@@ -78,12 +80,16 @@ impl DeclaredListeners {
         let mut items = list_items(value);
         match name {
             "listeners" => {
-                self.all = Some(items.map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?);
+                self.all =
+                    Some(items.map(parse_listener).collect::<Result<_, _>>().map_err(invalid)?);
             }
             "advertised.listeners" => {
-                self.advertised = items.map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
+                self.advertised =
+                    items.map(parse_advertised).collect::<Result<_, _>>().map_err(invalid)?;
             }
-            "controller.listener.names" => self.of_controller = items.map(str::to_uppercase).collect(),
+            "controller.listener.names" => {
+                self.of_controller = items.map(str::to_uppercase).collect()
+            }
             "process.roles" => self.is_controller = Some(items.any(|role| role == "controller")),
             "inter.broker.listener.name" => self.inter_broker_name = as_name(),
             "security.inter.broker.protocol" => {
@@ -96,7 +102,9 @@ impl DeclaredListeners {
         }
         listeners.retain(|listener| !self.of_controller.contains(&listener.name));
         for address in &self.advertised {
-            if let Some(listener) = listeners.iter_mut().find(|listener| listener.name == address.listener) {
+            if let Some(listener) =
+                listeners.iter_mut().find(|listener| listener.name == address.listener)
+            {
                 listener.advertised_host.clone_from(&address.host);
                 listener.advertised_port = Some(address.port).filter(|port| *port != 0);
             }
@@ -113,13 +121,14 @@ impl DeclaredListeners {
         self.all.iter().flatten().any(|listener| listener.name == name)
     }
 
-    /// Returns the listener that Kafka would use between brokers, if a setting names one. Here it serves clients like any other.
+    /// Returns the listener that Kafka would use between brokers, if a setting names one. Here it
+    /// serves clients like any other.
     pub(crate) fn inter_broker(&self) -> Option<&str> {
         self.inter_broker_name.as_deref().or(self.inter_broker_protocol.as_deref())
     }
 
-    /// Checks that the names in the settings belong to `listeners`. `only_for_brokers` is an additional listener name that is also
-    /// accepted.
+    /// Checks that the names in the settings belong to `listeners`. `only_for_brokers` is an
+    /// additional listener name that is also accepted.
     pub(super) fn validate(
         &self,
         listeners: &[ListenerConfig],
@@ -127,28 +136,36 @@ impl DeclaredListeners {
     ) -> Result<(), String> {
         let is_open = |name: &str| listeners.iter().any(|listener| listener.name == name);
         if listeners.is_empty() && !self.of_controller.is_empty() {
-            return Err("all listeners are in controller.listener.names: add one for clients".to_owned());
+            return Err(
+                "all listeners are in controller.listener.names: add one for clients".to_owned()
+            );
         }
         if let Some(name) = self.of_controller.iter().find(|name| is_open(name)) {
             return Err(format!(
                 "listener {name} is in controller.listener.names, so it must not serve clients"
             ));
         }
-        // A typo in controller.listener.names would open the controller's listener to clients. So every name must be in `listeners`, unless
-        // this broker does not have the controller role.
-        let has_all =
-            !self.of_controller.is_empty() && self.of_controller.iter().all(|name| self.contains(name));
-        if self.is_set() && self.is_controller.unwrap_or(!self.of_controller.is_empty()) && !has_all {
+        // A typo in controller.listener.names would open the controller's listener to clients. So
+        // every name must be in `listeners`, unless this broker does not have the controller role.
+        let has_all = !self.of_controller.is_empty()
+            && self.of_controller.iter().all(|name| self.contains(name));
+        if self.is_set() && self.is_controller.unwrap_or(!self.of_controller.is_empty()) && !has_all
+        {
             return Err(
-                "controller.listener.names must name the controller's entries of `listeners`".to_owned()
+                "controller.listener.names must name the controller's entries of `listeners`"
+                    .to_owned(),
             );
         }
         if self.is_set() && self.is_controller.is_some() && self.of_controller.is_empty() {
             return Err("process.roles needs controller.listener.names, as in Kafka".to_owned());
         }
         let mut advertised = self.advertised.iter().map(|address| &address.listener);
-        if let Some(name) = advertised.find(|name| !is_open(name) && !self.of_controller.contains(name)) {
-            return Err(format!("advertised.listeners: no listener is named {name}: add it to `listeners`"));
+        if let Some(name) =
+            advertised.find(|name| !is_open(name) && !self.of_controller.contains(name))
+        {
+            return Err(format!(
+                "advertised.listeners: no listener is named {name}: add it to `listeners`"
+            ));
         }
         match self.inter_broker().into_iter().chain(only_for_brokers).find(|name| !is_open(name)) {
             Some(name) => Err(format!(

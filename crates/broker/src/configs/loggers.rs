@@ -1,4 +1,5 @@
-//! The log levels that clients change (KIP-412). As in Kafka, they last until the process ends. All its brokers share them.
+//! The log levels that clients change (KIP-412). As in Kafka, they last until the process ends. All
+//! its brokers share them.
 
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
@@ -34,10 +35,12 @@ pub(crate) struct LogLevels {
 pub(crate) static LOG_LEVELS: Mutex<LogLevels> =
     Mutex::new(LogLevels { changed: SettingValues::new(), initial: None, apply: None });
 
-/// Lets clients change the log levels of this process, as with `kafka-configs --entity-type broker-loggers`.
+/// Lets clients change the log levels of this process, as with
+/// `kafka-configs --entity-type broker-loggers`.
 ///
-/// After each change, `apply` gets all changed levels as directives for the `EnvFilter` of `tracing-subscriber`, such as
-/// `milena_broker::network=debug,warn`. Without this call, brokers only store the levels: the application owns the subscriber.
+/// After each change, `apply` gets all changed levels as directives for the `EnvFilter` of
+/// `tracing-subscriber`, such as `milena_broker::network=debug,warn`. Without this call, brokers
+/// only store the levels: the application owns the subscriber.
 pub fn on_log_levels(apply: impl Fn(&str) + Send + 'static) {
     let mut levels = LOG_LEVELS.lock();
     levels.initial = Some(LevelFilter::current());
@@ -47,7 +50,8 @@ pub fn on_log_levels(apply: impl Fn(&str) + Send + 'static) {
 impl LogLevels {
     /// Returns each logger with its own level, or that of its parent.
     pub(crate) fn describe(&self) -> [(&'static str, String); LOGGERS.len()] {
-        let initial = || self.initial.unwrap_or_else(LevelFilter::current).to_string().to_uppercase();
+        let initial =
+            || self.initial.unwrap_or_else(LevelFilter::current).to_string().to_uppercase();
         LOGGERS.map(|logger| {
             let parent = logger.split('.').next().unwrap_or(ROOT);
             (
@@ -69,7 +73,10 @@ impl LogLevels {
                 ));
             }
             if !LEVELS.contains(&level.as_str()) {
-                return Err(format!("Unknown log level {level:.200}: use one of {}.", LEVELS.join(", ")));
+                return Err(format!(
+                    "Unknown log level {level:.200}: use one of {}.",
+                    LEVELS.join(", ")
+                ));
             }
         }
         Ok(())

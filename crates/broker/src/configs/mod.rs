@@ -1,11 +1,13 @@
-//! The settings of brokers, topics and groups, with Kafka's names. Kafka: `KafkaConfig`, `DynamicBrokerConfig`.
+//! The settings of brokers, topics and groups, with Kafka's names. Kafka: `KafkaConfig`,
+//! `DynamicBrokerConfig`.
 //!
-//! Start with [`BrokerConfig`]. Each setting is a row of a `settings!` table, and `settings.rs` sets and describes the rows by name.
-//! Kafka's settings without an effect are in `stored_settings.txt`.
+//! Start with [`BrokerConfig`]. Each setting is a row of a `settings!` table, and `settings.rs`
+//! sets and describes the rows by name. Kafka's settings without an effect are in
+//! `stored_settings.txt`.
 //!
-//! Clients change settings, ACLs, quotas and SCRAM users in [`DynamicSettings`], which the registry saves as text. Requests read them from
-//! a [`ConfigSnapshot`]. So code that reads a setting marked `dynamic` must first ask [`SharedConfigs::broker_value`], and fall back to the
-//! field.
+//! Clients change settings, ACLs, quotas and SCRAM users in [`DynamicSettings`], which the registry
+//! saves as text. Requests read them from a [`ConfigSnapshot`]. So code that reads a setting marked
+//! `dynamic` must first ask [`SharedConfigs::broker_value`], and fall back to the field.
 
 mod acl_index;
 mod broker_config;
@@ -28,7 +30,8 @@ pub(crate) use acl_index::{AclIndex, parse_acl_host};
 pub use broker_config::*;
 pub(crate) use dynamic_settings::{DynamicSettings, SettingResource, SettingValues};
 pub use group_configs::{
-    BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy, GroupConfig,
+    BoundedTime, ConsumerGroupAssignor, ConsumerGroupConfig, ConsumerGroupMigrationPolicy,
+    GroupConfig,
 };
 pub(crate) use group_configs::{ConsumerGroupTimes, GroupConfigs, GroupSetting};
 pub use listeners::{DEFAULT_LISTENER, ListenerConfig};
@@ -41,7 +44,8 @@ pub use security_config::SecurityConfig;
 pub(crate) use security_config::{is_secret_setting, split_listener_prefix};
 pub(crate) use settings::UpdateMode;
 pub(crate) use share_config::{
-    BOUNDED_SHARE_SETTINGS, ShareConfig, ShareGroupSettings, ShareOffsetReset, ShareStateTopicConfig,
+    BOUNDED_SHARE_SETTINGS, ShareConfig, ShareGroupSettings, ShareOffsetReset,
+    ShareStateTopicConfig,
 };
 pub(crate) use snapshot::{ConfigSnapshot, SharedConfigs};
 pub(crate) use stored_settings::{SettingScope, warn_of_ignored_settings};

@@ -1,7 +1,8 @@
 //! The regular expressions that clients send, in the syntax of RE2.
 //!
-//! `regex-lite` matches in linear time like RE2, and has nearly the same syntax. This file translates the differences. Topic names are
-//! ASCII, so only the Unicode classes that can match them are supported: letters, numbers and punctuation.
+//! `regex-lite` matches in linear time like RE2, and has nearly the same syntax. This file
+//! translates the differences. Topic names are ASCII, so only the Unicode classes that can match
+//! them are supported: letters, numbers and punctuation.
 
 use regex_lite::{Regex, RegexBuilder};
 
@@ -21,12 +22,16 @@ pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, String> {
         return Err(format!("it is longer than {MAX_PATTERN_BYTES} bytes"));
     }
     let compile = |pattern: &str| {
-        RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build().map_err(|error| error.to_string())
+        RegexBuilder::new(pattern)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()
+            .map_err(|error| error.to_string())
     };
     let pattern = translate(pattern)?;
     // Compile the pattern alone first, because the parentheses below would make `a)(b` valid.
     let alone = compile(&pattern)?;
-    // With the flag `x`, which RE2 lacks, a comment in the pattern can hide a capturing group from `translate`.
+    // With the flag `x`, which RE2 lacks, a comment in the pattern can hide a capturing group from
+    // `translate`.
     if alone.captures_len() > 1 {
         return Err("unsupported syntax of a group".to_owned());
     }
@@ -48,8 +53,8 @@ fn translate(mut rest: &str) -> Result<String, String> {
         } else if let Some(class) = take_unicode_class(&mut rest)? {
             translated += &format!("[{class}]");
         } else if take_capture_start(&mut rest) {
-            // Make the group non-capturing. Matching takes memory for each pair of a state and a capturing group: gigabytes for a pattern
-            // of 32 KB.
+            // Make the group non-capturing. Matching takes memory for each pair of a state and a
+            // capturing group: gigabytes for a pattern of 32 KB.
             translated += "(?:";
         } else if take_prefix(&mut rest, "[") {
             translated += &take_class(&mut rest)?;
@@ -66,7 +71,8 @@ fn take_capture_start(rest: &mut &str) -> bool {
         return !rest.starts_with("(?") && take_prefix(rest, "(");
     };
     let after_name = named.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
-    after_name.len() < named.len() && after_name.strip_prefix('>').map(|after| *rest = after).is_some()
+    after_name.len() < named.len()
+        && after_name.strip_prefix('>').map(|after| *rest = after).is_some()
 }
 
 /// Takes a character class after its `[`. RE2 has no nested classes and no set operations.
@@ -76,7 +82,9 @@ fn take_class(rest: &mut &str) -> Result<String, String> {
     while items.is_empty() || !take_prefix(rest, "]") {
         if rest.is_empty() {
             return Err("missing closing ]".to_owned());
-        } else if let Some((name, after)) = rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]")) {
+        } else if let Some((name, after)) =
+            rest.strip_prefix("[:").and_then(|rest| rest.split_once(":]"))
+        {
             items += &format!("[:{name}:]");
             *rest = after;
         } else if let Some(class) = take_unicode_class(rest)? {
@@ -97,7 +105,9 @@ fn take_class(rest: &mut &str) -> Result<String, String> {
 /// Takes one character or escape sequence. Adds a backslash to the characters in `literals`.
 fn take_character(rest: &mut &str, literals: &str) -> String {
     let length = match rest.strip_prefix('\\') {
-        Some(escaped) if escaped.starts_with("x{") => rest.find('}').map_or(rest.len(), |end| end + 1),
+        Some(escaped) if escaped.starts_with("x{") => {
+            rest.find('}').map_or(rest.len(), |end| end + 1)
+        }
         Some(_) => rest.ceil_char_boundary(2),
         None => rest.ceil_char_boundary(1),
     };
@@ -168,7 +178,8 @@ mod tests {
             (r"\pL\P{Lu}[\pN_]", "Aa1", "AA1"),
             ("a|b{c}", "a", "b"),
         ] {
-            let compiled = compile_pattern(pattern).unwrap_or_else(|reason| panic!("{pattern}: {reason}"));
+            let compiled =
+                compile_pattern(pattern).unwrap_or_else(|reason| panic!("{pattern}: {reason}"));
             assert!(compiled.is_match(matching) && !compiled.is_match(other), "{pattern}");
         }
     }
@@ -176,14 +187,17 @@ mod tests {
     #[test]
     fn coordinator_24_syntax_outside_re2_is_invalid() {
         let huge = "((a{1000}){1000}){1000}";
-        for pattern in ["(?=a)b", r"(a)\1", "a*+", "a{1001}", "a)(b", "[a", "[a-", "*", "\\", r"\pé", huge] {
+        for pattern in
+            ["(?=a)b", r"(a)\1", "a*+", "a{1001}", "a)(b", "[a", "[a-", "*", "\\", r"\pé", huge]
+        {
             assert!(compile_pattern(pattern).is_err(), "{pattern}");
         }
     }
 
     #[test]
     fn groups_take_no_memory_for_captures() {
-        let compiled = compile_pattern(&format!(r"(?<a>a)(?P<b>b)\([(]{}", "()".repeat(16_000))).unwrap();
+        let compiled =
+            compile_pattern(&format!(r"(?<a>a)(?P<b>b)\([(]{}", "()".repeat(16_000))).unwrap();
         assert_eq!(compiled.captures_len(), 1);
         assert!(compiled.is_match("ab(("));
         assert!(compile_pattern("(?x)#[\n()]").is_err());

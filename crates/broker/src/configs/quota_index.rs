@@ -18,8 +18,13 @@ pub(crate) enum QuotaType {
 }
 
 impl QuotaType {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Produce, Self::Fetch, Self::Request, Self::ControllerMutation, Self::ConnectionCreation];
+    pub(crate) const ALL: [Self; 5] = [
+        Self::Produce,
+        Self::Fetch,
+        Self::Request,
+        Self::ControllerMutation,
+        Self::ConnectionCreation,
+    ];
 
     pub(crate) fn key(self) -> &'static str {
         match self {
@@ -65,8 +70,9 @@ impl QuotaEntityType {
     ) -> Result<BTreeMap<Self, T>, String> {
         let mut by_type = BTreeMap::new();
         for (name, part) in parts {
-            let known = Self::from_name(name)
-                .ok_or_else(|| format!("Unknown entity type `{name:.200}`: use user, client-id or ip."))?;
+            let known = Self::from_name(name).ok_or_else(|| {
+                format!("Unknown entity type `{name:.200}`: use user, client-id or ip.")
+            })?;
             if by_type.insert(known, part).is_some() {
                 return Err(format!("The entity type {name} occurs more than once."));
             }
@@ -112,7 +118,8 @@ impl<T: Default + PartialEq> ByEntityName<T> {
         }
     }
 
-    /// Returns the entries for a name, the most specific one first. An entry includes the name if each name has its own quota there.
+    /// Returns the entries for a name, the most specific one first. An entry includes the name if
+    /// each name has its own quota there.
     fn candidates<'n>(&self, name: &'n str) -> impl Iterator<Item = (&T, Option<&'n str>)> {
         let named = self.named.get(name).map(|value| (value, Some(name)));
         named.into_iter().chain([(&self.default, Some(name)), (&self.absent, None)])
@@ -120,20 +127,25 @@ impl<T: Default + PartialEq> ByEntityName<T> {
 }
 
 impl QuotaIndex {
-    pub(super) fn replace(&mut self, entity: &ClientQuotaEntity, values: &BTreeMap<String, String>) {
+    pub(super) fn replace(
+        &mut self,
+        entity: &ClientQuotaEntity,
+        values: &BTreeMap<String, String>,
+    ) {
         let set = |rates: &mut QuotaRates| {
             *rates = QuotaType::ALL.map(|quota| values.get(quota.key())?.parse().ok());
         };
         let name = |entity_type| entity.get(&entity_type);
         match name(QuotaEntityType::Ip) {
-            None => self
-                .clients
-                .change(name(QuotaEntityType::User), |ids| ids.change(name(QuotaEntityType::ClientId), set)),
+            None => self.clients.change(name(QuotaEntityType::User), |ids| {
+                ids.change(name(QuotaEntityType::ClientId), set)
+            }),
             address => self.addresses.change(address, set),
         }
     }
 
-    /// Returns the rate for a client, and the user and the client id of all connections that share it. `None` stands for any name.
+    /// Returns the rate for a client, and the user and the client id of all connections that share
+    /// it. `None` stands for any name.
     pub(crate) fn of_client<'n>(
         &self,
         quota: QuotaType,
@@ -141,7 +153,8 @@ impl QuotaIndex {
         client_id: &'n str,
     ) -> Option<(f64, [Option<&'n str>; 2])> {
         self.clients.candidates(user).find_map(|(ids, user)| {
-            ids.candidates(client_id).find_map(|(rates, id)| Some((rates[quota as usize]?, [user, id])))
+            ids.candidates(client_id)
+                .find_map(|(rates, id)| Some((rates[quota as usize]?, [user, id])))
         })
     }
 
@@ -172,14 +185,24 @@ mod tests {
         ];
         let mut index = QuotaIndex::default();
         for (rate, (user, id)) in (1..).zip(order.into_iter().rev()) {
-            let parts = [(QuotaEntityType::User, user), (QuotaEntityType::ClientId, id)].into_iter();
-            let entity =
-                parts.filter_map(|(entity_type, name)| Some((entity_type, name?.map(str::to_owned))));
-            index.replace(&entity.collect(), &[("producer_byte_rate".to_owned(), format!("{rate}"))].into());
+            let parts =
+                [(QuotaEntityType::User, user), (QuotaEntityType::ClientId, id)].into_iter();
+            let entity = parts
+                .filter_map(|(entity_type, name)| Some((entity_type, name?.map(str::to_owned))));
+            index.replace(
+                &entity.collect(),
+                &[("producer_byte_rate".to_owned(), format!("{rate}"))].into(),
+            );
             let shared_by = [user.and(Some("u")), id.and(Some("c"))];
-            assert_eq!(index.of_client(QuotaType::Produce, "u", "c"), Some((f64::from(rate), shared_by)));
+            assert_eq!(
+                index.of_client(QuotaType::Produce, "u", "c"),
+                Some((f64::from(rate), shared_by))
+            );
         }
-        assert_eq!(index.of_client(QuotaType::Produce, "v", "d"), Some((4.0, [Some("v"), Some("d")])));
+        assert_eq!(
+            index.of_client(QuotaType::Produce, "v", "d"),
+            Some((4.0, [Some("v"), Some("d")]))
+        );
         assert_eq!(index.of_client(QuotaType::Fetch, "u", "c"), None);
     }
 }

@@ -23,9 +23,14 @@ pub struct ScramUser {
 
 impl DynamicSettings {
     /// Sets the credential of a user. `None` removes it.
-    pub(crate) fn set_credential(&mut self, user: &str, hash: Hash, credential: Option<&ScramCredential>) {
-        // Unknown users get decoy credentials, so that a login does not reveal which users exist. Create the key for them with the first
-        // user.
+    pub(crate) fn set_credential(
+        &mut self,
+        user: &str,
+        hash: Hash,
+        credential: Option<&ScramCredential>,
+    ) {
+        // Unknown users get decoy credentials, so that a login does not reveal which users exist.
+        // Create the key for them with the first user.
         if self.get(&SettingResource::ClusterSecrets, DECOY_KEY).is_none() {
             self.set(&SettingResource::ClusterSecrets, DECOY_KEY, Some(random_text()));
         }
@@ -50,6 +55,10 @@ impl CredentialStore for DynamicSettings {
     }
 
     fn decoy_key(&self) -> SecretBytes {
-        self.get(&SettingResource::ClusterSecrets, DECOY_KEY).unwrap_or_default().as_bytes().to_vec().into()
+        self.get(&SettingResource::ClusterSecrets, DECOY_KEY)
+            .unwrap_or_default()
+            .as_bytes()
+            .to_vec()
+            .into()
     }
 }

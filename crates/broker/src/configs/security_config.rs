@@ -33,17 +33,22 @@ const KAFKA_DEFAULTS: [(&str, &str); 17] = [
     ("ssl.truststore.type", "JKS"),
 ];
 
-/// TLS and SASL of a broker's listeners. [`BrokerConfig::set`](crate::BrokerConfig::set) takes Kafka's settings:
+/// TLS and SASL of a broker's listeners. [`BrokerConfig::set`](crate::BrokerConfig::set) takes
+/// Kafka's settings:
 ///
 /// - `listener.security.protocol.map`. A listener that is named like a protocol needs no entry.
-/// - `ssl.keystore.*`, `ssl.truststore.*`, `ssl.client.auth`, `ssl.principal.mapping.rules` and the other `ssl.*` settings.
-/// - `sasl.enabled.mechanisms`, `sasl.oauthbearer.*`, `sasl.server.max.receive.size`, `connections.max.reauth.ms`.
+/// - `ssl.keystore.*`, `ssl.truststore.*`, `ssl.client.auth`, `ssl.principal.mapping.rules` and the
+///   other `ssl.*` settings.
+/// - `sasl.enabled.mechanisms`, `sasl.oauthbearer.*`, `sasl.server.max.receive.size`,
+///   `connections.max.reauth.ms`.
 /// - Each of them for one listener, after `listener.name.NAME.`.
-/// - `listener.name.NAME.MECHANISM.sasl.jaas.config`. Without it, PLAIN takes the passwords of the SCRAM users.
-/// - `sasl.mechanism.inter.broker.protocol`, for the listener `INTERNAL` of a cluster. Without it, brokers log in to each other with a random
-///   secret of their cluster.
+/// - `listener.name.NAME.MECHANISM.sasl.jaas.config`. Without it, PLAIN takes the passwords of the
+///   SCRAM users.
+/// - `sasl.mechanism.inter.broker.protocol`, for the listener `INTERNAL` of a cluster. Without it,
+///   brokers log in to each other with a random secret of their cluster.
 ///
-/// A security setting that cannot be honoured stops the start, so that no port is more open than its settings say.
+/// A security setting that cannot be honoured stops the start, so that no port is more open than
+/// its settings say.
 ///
 /// ```
 /// let mut config = milena_broker::BrokerConfig::new("data");
@@ -58,7 +63,8 @@ const KAFKA_DEFAULTS: [(&str, &str); 17] = [
 pub struct SecurityConfig {
     /// By listener name in capitals.
     protocols: BTreeMap<String, SecurityProtocol>,
-    /// By listener name in capitals and setting. Settings for all listeners have no listener name, and sort first.
+    /// By listener name in capitals and setting. Settings for all listeners have no listener name,
+    /// and sort first.
     settings: BTreeMap<(Option<String>, String), Secret>,
     pub(crate) inter_broker_mechanism: Option<Mechanism>,
     /// A secret that all brokers of a cluster share. It never leaves the process.
@@ -80,7 +86,8 @@ impl Default for SecurityConfig {
 impl SecurityConfig {
     /// Returns false if `name` is not a security setting.
     pub(super) fn set(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
-        let invalid = |error: SecurityError| BrokerError::InvalidConfig(format!("`{name}`: {error}"));
+        let invalid =
+            |error: SecurityError| BrokerError::InvalidConfig(format!("`{name}`: {error}"));
         match name {
             PROTOCOL_MAP => {
                 let mut protocols = BTreeMap::new();
@@ -97,8 +104,9 @@ impl SecurityConfig {
             }
             _ => {
                 let prefixed = split_listener_prefix(name);
-                let (listener, setting) = prefixed
-                    .map_or((None, name), |(listener, setting)| (Some(listener.to_uppercase()), setting));
+                let (listener, setting) = prefixed.map_or((None, name), |(listener, setting)| {
+                    (Some(listener.to_uppercase()), setting)
+                });
                 if !ListenerSettings::default().set(setting, value).map_err(invalid)? {
                     return Ok(false);
                 }
@@ -111,8 +119,9 @@ impl SecurityConfig {
     /// Returns all settings that were set, by their full names. Secrets have empty values.
     pub(crate) fn described(&self) -> impl Iterator<Item = (String, String)> {
         let settings = self.settings.iter().map(|((listener, name), value)| {
-            let prefix =
-                listener.as_ref().map(|listener| format!("{LISTENER_PREFIX}{}.", listener.to_lowercase()));
+            let prefix = listener
+                .as_ref()
+                .map(|listener| format!("{LISTENER_PREFIX}{}.", listener.to_lowercase()));
             (
                 prefix.unwrap_or_default() + name,
                 if is_secret_setting(name) { String::new() } else { value.expose().clone() },
@@ -161,32 +170,45 @@ impl SecurityConfig {
         declared: &DeclaredListeners,
     ) -> Result<(), BrokerError> {
         let invalid = |reason| Err(BrokerError::InvalidConfig(reason));
-        let lacks_protocol =
-            |listener: &&&str| Some(**listener) != inter_broker && self.named_protocol(listener).is_none();
-        let is_in_use = declared.is_set() || !self.protocols.is_empty() || !self.settings.is_empty();
+        let lacks_protocol = |listener: &&&str| {
+            Some(**listener) != inter_broker && self.named_protocol(listener).is_none()
+        };
+        let is_in_use =
+            declared.is_set() || !self.protocols.is_empty() || !self.settings.is_empty();
         if is_in_use && let Some(listener) = listeners.iter().find(lacks_protocol) {
-            return invalid(format!("listener {listener} has no protocol: add it to {PROTOCOL_MAP}"));
-        }
-        if let Some(listener) = inter_broker.filter(|listener| listeners.first() == Some(listener)) {
             return invalid(format!(
-                "the first listener is for clients, but only brokers can use {listener}: add another one before it"
+                "listener {listener} has no protocol: add it to {PROTOCOL_MAP}"
+            ));
+        }
+        if let Some(listener) = inter_broker.filter(|listener| listeners.first() == Some(listener))
+        {
+            return invalid(format!(
+                "the first listener is for clients, but only brokers can use {listener}: add \
+                 another one before it"
             ));
         }
         // Kafka's rule. With a typo in this name, the controller's listener would serve clients.
         let needs_map = !self.protocols.is_empty()
-            || listeners.iter().any(|listener| self.protocol(listener) != SecurityProtocol::Plaintext);
-        let is_unknown = |name: &&String| !declared.contains(name) && self.named_protocol(name).is_none();
+            || listeners
+                .iter()
+                .any(|listener| self.protocol(listener) != SecurityProtocol::Plaintext);
+        let is_unknown =
+            |name: &&String| !declared.contains(name) && self.named_protocol(name).is_none();
         if needs_map && let Some(name) = declared.of_controller.iter().find(is_unknown) {
             return invalid(format!(
-                "controller.listener.names has {name}, which has no protocol: correct it, or add it to {PROTOCOL_MAP}"
+                "controller.listener.names has {name}, which has no protocol: correct it, or add \
+                 it to {PROTOCOL_MAP}"
             ));
         }
         for ((owner, name), value) in &self.settings {
-            let all_listeners =
-                || listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str));
+            let all_listeners = || {
+                listeners.iter().copied().chain(declared.of_controller.iter().map(String::as_str))
+            };
             // An unknown listener may be a typo.
-            let is_known = |owner: &String| all_listeners().any(|known| known.eq_ignore_ascii_case(owner));
-            if asks_for_nothing(name, value.expose().trim()) && owner.as_ref().is_none_or(is_known) {
+            let is_known =
+                |owner: &String| all_listeners().any(|known| known.eq_ignore_ascii_case(owner));
+            if asks_for_nothing(name, value.expose().trim()) && owner.as_ref().is_none_or(is_known)
+            {
                 continue;
             }
             let is_for_tls = name.starts_with("ssl.");
@@ -196,10 +218,12 @@ impl SecurityConfig {
                     && if is_for_tls { protocol.has_tls() } else { protocol.has_sasl() }
             };
             if !all_listeners().any(uses_it) {
-                let named = owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
+                let named =
+                    owner.as_ref().map(|owner| format!(" named {owner}")).unwrap_or_default();
                 let layer = if is_for_tls { "TLS" } else { "SASL" };
                 return invalid(format!(
-                    "{name} is set, but no listener{named} has {layer}: check listeners and {PROTOCOL_MAP}"
+                    "{name} is set, but no listener{named} has {layer}: check listeners and \
+                     {PROTOCOL_MAP}"
                 ));
             }
         }
@@ -210,7 +234,9 @@ impl SecurityConfig {
 /// Whether a value is empty, or Kafka's default.
 fn asks_for_nothing(name: &str, value: &str) -> bool {
     value.is_empty()
-        || KAFKA_DEFAULTS.iter().any(|(known, default)| *known == name && default.eq_ignore_ascii_case(value))
+        || KAFKA_DEFAULTS
+            .iter()
+            .any(|(known, default)| *known == name && default.eq_ignore_ascii_case(value))
 }
 
 /// Splits `listener.name.NAME.SETTING` into the listener and the setting.
@@ -220,9 +246,17 @@ pub(crate) fn split_listener_prefix(name: &str) -> Option<(&str, &str)> {
 
 /// Whether a setting has Kafka's type `password`.
 pub(crate) fn is_secret_setting(name: &str) -> bool {
-    [".password", ".passphrase", ".secret", ".jaas.config", ".key", ".certificate.chain", ".certificates"]
-        .iter()
-        .any(|suffix| name.ends_with(suffix))
+    [
+        ".password",
+        ".passphrase",
+        ".secret",
+        ".jaas.config",
+        ".key",
+        ".certificate.chain",
+        ".certificates",
+    ]
+    .iter()
+    .any(|suffix| name.ends_with(suffix))
 }
 
 fn parse_protocol(entry: &str) -> Result<(String, SecurityProtocol), SecurityError> {

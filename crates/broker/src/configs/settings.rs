@@ -1,4 +1,5 @@
-//! Sets and reads the settings of a [`BrokerConfig`] by name, even while the broker runs (KIP-226). Kafka: `DynamicBrokerConfig`.
+//! Sets and reads the settings of a [`BrokerConfig`] by name, even while the broker runs (KIP-226).
+//! Kafka: `DynamicBrokerConfig`.
 
 use milena_settings::form::list_items;
 use milena_settings::{Row, Settings as _, Value, printable_name};
@@ -19,7 +20,8 @@ const TOPIC_SETTINGS_WITH_UNITS: &[(&str, &str, i64)] = &[
     ("log.retention.minutes", "log.retention.ms", 60_000),
     ("log.retention.hours", "log.retention.ms", 3_600_000),
 ];
-/// Names that set the same field. As in Kafka, the one that comes first in this list wins, regardless of the order in which they are set.
+/// Names that set the same field. As in Kafka, the one that comes first in this list wins,
+/// regardless of the order in which they are set.
 const SYNONYMS: [&[&str]; 5] = [
     &["log.retention.ms", "log.retention.minutes", "log.retention.hours"],
     &["log.roll.ms", "log.roll.hours"],
@@ -27,9 +29,21 @@ const SYNONYMS: [&[&str]; 5] = [
     &["log.dirs", "log.dir"],
     &["node.id", "broker.id"],
 ];
-/// Word prefixes that mark an unknown setting as related to security. It may be misspelled, or belong to a plug-in.
-const SECURITY_WORDS: [&str; 11] =
-    ["acl", "auth", "jaas", "listener", "policy", "principal", "sasl", "security", "ssl", "super", "tls"];
+/// Word prefixes that mark an unknown setting as related to security. It may be misspelled, or
+/// belong to a plug-in.
+const SECURITY_WORDS: [&str; 11] = [
+    "acl",
+    "auth",
+    "jaas",
+    "listener",
+    "policy",
+    "principal",
+    "sasl",
+    "security",
+    "ssl",
+    "super",
+    "tls",
+];
 const THREAD_POOLS: [&str; 6] = [
     "background.threads",
     "log.cleaner.threads",
@@ -88,10 +102,12 @@ impl UpdateMode {
 }
 
 impl BrokerConfig {
-    /// Sets a value as in Kafka's `server.properties`, for example `num.partitions`, or `log.segment.bytes` for the default of
-    /// `segment.bytes`. The order of different settings does not matter: the start checks whether they fit together.
+    /// Sets a value as in Kafka's `server.properties`, for example `num.partitions`, or
+    /// `log.segment.bytes` for the default of `segment.bytes`. The order of different settings does
+    /// not matter: the start checks whether they fit together.
     ///
-    /// A setting that has no effect here, or that Kafka has removed, is accepted. The start then logs a warning with its name.
+    /// A setting that has no effect here, or that Kafka has removed, is accepted. The start then
+    /// logs a warning with its name.
     ///
     /// ```
     /// # fn main() -> Result<(), milena_broker::BrokerError> {
@@ -108,10 +124,12 @@ impl BrokerConfig {
         if self.set_if_known(name, value)? { Ok(()) } else { Err(unknown_setting(name)) }
     }
 
-    /// Like [`set`](Self::set), but returns false for an unknown name. Kafka ignores these in its file.
+    /// Like [`set`](Self::set), but returns false for an unknown name. Kafka ignores these in its
+    /// file.
     ///
     /// # Errors
-    /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like a security setting.
+    /// [`BrokerError::InvalidConfig`] for an invalid value, and for an unknown name that looks like
+    /// a security setting.
     #[doc(hidden)]
     pub fn set_if_known(&mut self, name: &str, value: &str) -> Result<bool, BrokerError> {
         let lowercase = name.contains(".allow.unverified.").then(|| value.to_lowercase());
@@ -122,12 +140,15 @@ impl BrokerConfig {
             self.clone().apply(name, value)?
         };
         let own_name = split_listener_prefix(name).map_or(name, |(_, rest)| rest).to_lowercase();
-        let is_for_security = |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
-        // The broker never connects to ZooKeeper, so the security of that connection protects nothing.
+        let is_for_security =
+            |word: &str| SECURITY_WORDS.iter().any(|start| word.starts_with(start));
+        // The broker never connects to ZooKeeper, so the security of that connection protects
+        // nothing.
         let is_for_zookeeper = name.starts_with("zookeeper.");
         if !is_known && !is_for_zookeeper && own_name.split(['.', '_', '-']).any(is_for_security) {
             return Err(BrokerError::InvalidConfig(format!(
-                "unknown broker setting `{}`: it looks like a security setting, so correct it or remove it",
+                "unknown broker setting `{}`: it looks like a security setting, so correct it or \
+                 remove it",
                 printable_name(name)
             )));
         }
@@ -161,7 +182,9 @@ impl BrokerConfig {
         if matches!(name, "log.dirs" | "log.dir") {
             let first = list_items(value).next();
             self.data_dir = first
-                .ok_or_else(|| BrokerError::InvalidConfig(invalid_value(name, value, "a directory")))?
+                .ok_or_else(|| {
+                    BrokerError::InvalidConfig(invalid_value(name, value, "a directory"))
+                })?
                 .into();
             self.explicit_settings.insert("log.dirs");
             if list_items(value).count() > 1 {
@@ -170,21 +193,26 @@ impl BrokerConfig {
             return Ok(true);
         }
         // The settings for a broker's own login can have the prefix of a listener and a mechanism.
-        let of_login = split_listener_prefix(name).and_then(|(_, rest)| rest.get(rest.find("sasl.")?..));
+        let of_login =
+            split_listener_prefix(name).and_then(|(_, rest)| rest.get(rest.find("sasl.")?..));
         if let Some(checked) = SettingScope::Broker.check(of_login.unwrap_or(name), value) {
             checked.map_err(BrokerError::InvalidConfig)?;
             let value = if is_secret_setting(name) { "" } else { value.trim() };
             self.stored_settings.insert(name.to_owned(), value.to_owned());
-            // This setting is not reported as ignored, because it does have an effect: these listeners stay closed.
+            // This setting is not reported as ignored, because it does have an effect: these
+            // listeners stay closed.
             if name != "controller.listener.names" {
                 self.ignored_settings.insert(name.to_owned());
             }
             return Ok(true);
         }
-        let known =
-            Self::row(name).zip(self.set_value(name, value)).or_else(|| self.set_topic_default(name, value));
+        let known = Self::row(name)
+            .zip(self.set_value(name, value))
+            .or_else(|| self.set_topic_default(name, value));
         let Some((row, outcome)) = known else { return Ok(false) };
-        outcome.map_err(|expected| BrokerError::InvalidConfig(invalid_value(name, value, &expected)))?;
+        outcome.map_err(|expected| {
+            BrokerError::InvalidConfig(invalid_value(name, value, &expected))
+        })?;
         self.explicit_settings.insert(row.broker_name);
         // As in Kafka, a replication throttle counts only if it is set while the broker runs.
         if ThrottleConfig::row(name).is_some() {
@@ -193,9 +221,14 @@ impl BrokerConfig {
         Ok(true)
     }
 
-    fn set_topic_default(&mut self, name: &str, value: &str) -> Option<(&'static Row, Result<(), String>)> {
+    fn set_topic_default(
+        &mut self,
+        name: &str,
+        value: &str,
+    ) -> Option<(&'static Row, Result<(), String>)> {
         let with_unit = TOPIC_SETTINGS_WITH_UNITS.iter().find(|(known, ..)| *known == name);
-        let (name, factor) = with_unit.map_or((name, 1), |&(_, in_millis, factor)| (in_millis, factor));
+        let (name, factor) =
+            with_unit.map_or((name, 1), |&(_, in_millis, factor)| (in_millis, factor));
         let scaled = match (factor, value.trim().parse::<i64>()) {
             // −1 means "no limit" and has no unit.
             (2.., Ok(n)) if n >= 0 => {
@@ -227,7 +260,8 @@ impl BrokerConfig {
         [Self::rows(), LogConfig::rows()].concat()
     }
 
-    /// Returns the names for DescribeConfigs. It lists stored settings, and those of share groups and throttles, only if they were set.
+    /// Returns the names for DescribeConfigs. It lists stored settings, and those of share groups
+    /// and throttles, only if they were set.
     pub(crate) fn listed_names(&self) -> Vec<&str> {
         let optional = [ShareConfig::rows(), ThrottleConfig::rows()].concat();
         let is_listed = |name: &&str| {
@@ -255,7 +289,10 @@ impl BrokerConfig {
                 }
                 UpdateMode::Unknown => {}
                 UpdateMode::ClusterWide | UpdateMode::PerListener => {
-                    config.apply(name, value)?.then_some(()).ok_or_else(|| unknown_setting(name))?;
+                    config
+                        .apply(name, value)?
+                        .then_some(())
+                        .ok_or_else(|| unknown_setting(name))?;
                 }
             }
         }
@@ -337,7 +374,12 @@ mod tests {
     fn error_of_a_topic_default_has_the_brokers_name_and_the_limits() {
         let error = |name, value| config().set(name, value).unwrap_err().to_string();
         for (name, value, printed, expected) in [
-            ("message.max.bytes", "999999999999", "[hidden]", "a whole number from 0 to 2147483647"),
+            (
+                "message.max.bytes",
+                "999999999999",
+                "[hidden]",
+                "a whole number from 0 to 2147483647",
+            ),
             ("log.retention.hours", "-2", "-2", "a whole number, 0 or more, or -1 for no limit"),
         ] {
             let text = error(name, value);
@@ -351,34 +393,35 @@ mod tests {
         for setting in BrokerConfig::rows() {
             let mut config = config();
             let Value { text: before, config_type } = config.value(setting.name).unwrap();
-            let other = match setting.name {
-                "replica.selector.class" => "org.apache.kafka.common.replica.RackAwareReplicaSelector",
-                "authorizer.class.name" => STANDARD_AUTHORIZER,
-                "super.users" => "User:a;User:CN=b,O=c",
-                "transaction.version" | "share.version" => "1",
-                "group.share.max.delivery.count.limit" => "6",
-                name if name.ends_with("delivery.count.limit") => "4",
-                name if name.contains(".record.lock") => {
-                    if name.ends_with(".ms") {
-                        "30000"
-                    } else {
-                        "2000"
+            let other =
+                match setting.name {
+                    "replica.selector.class" => {
+                        "org.apache.kafka.common.replica.RackAwareReplicaSelector"
                     }
-                }
-                name if name.ends_with(".segment.bytes") => "2000000",
-                "group.consumer.assignors" => "range",
-                "group.consumer.migration.policy" => "upgrade",
-                _ if config_type == milena_settings::ConfigType::Boolean => {
-                    if before == "true" {
-                        "false"
-                    } else {
-                        "true"
+                    "authorizer.class.name" => STANDARD_AUTHORIZER,
+                    "super.users" => "User:a;User:CN=b,O=c",
+                    "transaction.version" | "share.version" => "1",
+                    "group.share.max.delivery.count.limit" => "6",
+                    name if name.ends_with("delivery.count.limit") => "4",
+                    name if name.contains(".record.lock") => {
+                        if name.ends_with(".ms") {
+                            "30000"
+                        } else {
+                            "2000"
+                        }
                     }
-                }
-                _ => "77",
-            };
+                    name if name.ends_with(".segment.bytes") => "2000000",
+                    "group.consumer.assignors" => "range",
+                    "group.consumer.migration.policy" => "upgrade",
+                    _ if config_type == milena_settings::ConfigType::Boolean => {
+                        if before == "true" { "false" } else { "true" }
+                    }
+                    _ => "77",
+                };
             for value in [&before, other] {
-                config.set(setting.name, value).unwrap_or_else(|error| panic!("{}: {error}", setting.name));
+                config
+                    .set(setting.name, value)
+                    .unwrap_or_else(|error| panic!("{}: {error}", setting.name));
                 assert_eq!(config.get(setting.name).unwrap(), *value, "{}", setting.name);
             }
         }
@@ -457,7 +500,10 @@ mod tests {
     fn secret_without_an_effect_is_not_kept() {
         let mut config = config();
         config
-            .set("listener.name.a.oauthbearer.sasl.oauthbearer.client.credentials.client.secret", "MARKER")
+            .set(
+                "listener.name.a.oauthbearer.sasl.oauthbearer.client.credentials.client.secret",
+                "MARKER",
+            )
             .unwrap();
         assert!(!format!("{config:?}").contains("MARKER"));
     }
@@ -468,7 +514,8 @@ mod tests {
         assert!(error("non.sense", "1").contains("unknown broker setting `non.sense`"));
         assert!(error("log.min.compaction.lag.ms", "1").contains("unknown broker setting"));
         assert!(
-            error("num.partitions", "0").contains("`num.partitions=0`: expected a whole number from 1 to")
+            error("num.partitions", "0")
+                .contains("`num.partitions=0`: expected a whole number from 1 to")
         );
         assert!(error("socket.request.max.bytes", "0").contains("1 or more"));
         assert!(error("delete.topic.enable", "yes").contains("expected `true` or `false`"));

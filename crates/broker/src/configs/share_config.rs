@@ -1,4 +1,5 @@
-//! The settings of share groups. [`ShareConfig`] has the broker's defaults, and [`ShareGroupSettings`] has the values for one group.
+//! The settings of share groups. [`ShareConfig`] has the broker's defaults, and
+//! [`ShareGroupSettings`] has the values for one group.
 //!
 //! Kafka: `ShareGroupConfig`, `ShareCoordinatorConfig`.
 
@@ -12,7 +13,8 @@ use milena_settings::{ConfigType, Settings as _, printable_value, settings};
 use super::dynamic_settings::SettingValues;
 use super::snapshot::SharedConfigs;
 
-/// The numbers that a group can override. For `share.X`, the broker has `group.share.X`, `group.share.min.X` and `group.share.max.X`.
+/// The numbers that a group can override. For `share.X`, the broker has `group.share.X`,
+/// `group.share.min.X` and `group.share.max.X`.
 pub(crate) const BOUNDED_SHARE_SETTINGS: [&str; 6] = [
     "share.assignment.interval.ms",
     "share.delivery.count.limit",
@@ -155,7 +157,10 @@ const OFFSET_RESET: Custom<ShareOffsetReset> = Custom {
     parse: |text| match text {
         "latest" => Some(ShareOffsetReset::Latest),
         "earliest" => Some(ShareOffsetReset::Earliest),
-        _ => text.strip_prefix("by_duration:").and_then(iso_duration).map(ShareOffsetReset::ByDuration),
+        _ => text
+            .strip_prefix("by_duration:")
+            .and_then(iso_duration)
+            .map(ShareOffsetReset::ByDuration),
     },
     format: |reset| match reset {
         ShareOffsetReset::ByDuration(age) => format!("by_duration:PT{}S", age.as_secs_f64()),
@@ -163,7 +168,8 @@ const OFFSET_RESET: Custom<ShareOffsetReset> = Custom {
     },
     expected: "latest, earliest or by_duration:PnDTnHnMn.nS",
 };
-const ISOLATION_LEVEL: Choice<bool> = one_of(&[("read_committed", true), ("read_uncommitted", false)]);
+const ISOLATION_LEVEL: Choice<bool> =
+    one_of(&[("read_committed", true), ("read_uncommitted", false)]);
 
 impl ShareConfig {
     /// Returns the numbers in the order of [`BOUNDED_SHARE_SETTINGS`].
@@ -183,16 +189,20 @@ impl ShareConfig {
         for (name, BoundedNumber { default, min, max }) in
             BOUNDED_SHARE_SETTINGS.into_iter().zip(self.bounded())
         {
-            let (prefix, value) =
-                overrides.get(name).map_or(("group.", default.to_string()), |own| ("", own.clone()));
+            let (prefix, value) = overrides
+                .get(name)
+                .map_or(("group.", default.to_string()), |own| ("", own.clone()));
             if !value.trim().parse().is_ok_and(|number: u32| (min..=max).contains(&number)) {
                 let value = printable_value(&value);
-                return Err(format!("`{prefix}{name}={value}`: expected a number from {min} to {max}"));
+                return Err(format!(
+                    "`{prefix}{name}={value}`: expected a number from {min} to {max}"
+                ));
             }
         }
         let settings = self.with_overrides(overrides, None);
         if settings.session_timeout <= settings.heartbeat_interval {
-            Err("share.session.timeout.ms must be greater than share.heartbeat.interval.ms".to_owned())
+            Err("share.session.timeout.ms must be greater than share.heartbeat.interval.ms"
+                .to_owned())
         } else if settings.dead_letter_topic.is_some_and(|topic| topic.starts_with("__")) {
             Err("errors.deadletterqueue.topic.name must not start with __".to_owned())
         } else {
@@ -200,7 +210,8 @@ impl ShareConfig {
         }
     }
 
-    /// Returns the settings of a group. An override outside of the broker's limits is moved to the nearest one.
+    /// Returns the settings of a group. An override outside of the broker's limits is moved to the
+    /// nearest one.
     pub(crate) fn of_group(&self, configs: &SharedConfigs, group_id: &str) -> ShareGroupSettings {
         let dynamic = configs.broker_value("group.share.assignment.interval.ms");
         self.with_overrides(configs.load().group_settings(group_id), dynamic)
@@ -218,12 +229,14 @@ impl ShareConfig {
         }
         let mut bounded = self.bounded();
         bounded[0].default = assignment_interval.unwrap_or(bounded[0].default);
-        let [assignment, deliveries, heartbeat, locks, lock, session] = std::array::from_fn(|index| {
-            let BoundedNumber { default, min, max } = bounded[index];
-            let own =
-                overrides.get(BOUNDED_SHARE_SETTINGS[index]).and_then(|value| value.trim().parse().ok());
-            own.unwrap_or(default).min(max).max(min)
-        });
+        let [assignment, deliveries, heartbeat, locks, lock, session] =
+            std::array::from_fn(|index| {
+                let BoundedNumber { default, min, max } = bounded[index];
+                let own = overrides
+                    .get(BOUNDED_SHARE_SETTINGS[index])
+                    .and_then(|value| value.trim().parse().ok());
+                own.unwrap_or(default).min(max).max(min)
+            });
         ShareGroupSettings {
             assignment_interval: Duration::from_millis(assignment.into()),
             heartbeat_interval: Duration::from_millis(heartbeat.into()),
@@ -250,18 +263,32 @@ mod tests {
         let config = ShareConfig::default();
         assert_eq!((config.version, config.max_size, config.max_sessions), (2, 200, 2_000));
         let group = config.of_group(&SharedConfigs::default(), "g");
-        let times =
-            [group.assignment_interval, group.heartbeat_interval, group.lock_duration, group.session_timeout];
+        let times = [
+            group.assignment_interval,
+            group.heartbeat_interval,
+            group.lock_duration,
+            group.session_timeout,
+        ];
         assert_eq!(times, [1, 5, 30, 45].map(Duration::from_secs));
         assert_eq!(
             (group.delivery_limit, group.max_locks, group.is_read_committed, group.can_renew),
             (5, 2_000, false, true)
         );
-        let limits =
-            [(0, 15_000), (2, 10), (5_000, 15_000), (100, 4_000), (15_000, 60_000), (45_000, 60_000)];
+        let limits = [
+            (0, 15_000),
+            (2, 10),
+            (5_000, 15_000),
+            (100, 4_000),
+            (15_000, 60_000),
+            (45_000, 60_000),
+        ];
         for (name, (min, max)) in BOUNDED_SHARE_SETTINGS.into_iter().zip(limits) {
             let is_valid = |value: i32| config.validate(&values(name, &value.to_string())).is_ok();
-            assert_eq!([min - 1, min, max, max + 1].map(is_valid), [false, true, true, false], "{name}");
+            assert_eq!(
+                [min - 1, min, max, max + 1].map(is_valid),
+                [false, true, true, false],
+                "{name}"
+            );
         }
     }
 

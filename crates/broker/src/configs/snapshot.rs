@@ -31,7 +31,8 @@ pub(crate) struct ConfigSnapshot {
 }
 
 impl ConfigSnapshot {
-    /// Creates the snapshot of a later state. Only resources whose settings changed are indexed again.
+    /// Creates the snapshot of a later state. Only resources whose settings changed are indexed
+    /// again.
     fn next(&self, version: u64, cluster: Arc<ClusterState>, settings: &DynamicSettings) -> Self {
         let mut next = Self { version, cluster, settings: settings.clone(), ..self.clone() };
         for resource in settings.changed_since(&self.settings) {
@@ -50,15 +51,22 @@ impl ConfigSnapshot {
                 };
                 Arc::make_mut(&mut self.acls).replace(&pattern, values);
             }
-            SettingResource::ClientMetrics(name) => Arc::make_mut(&mut self.telemetry).replace(name, values),
-            SettingResource::Quota(entity) => Arc::make_mut(&mut self.quotas).replace(entity, values),
+            SettingResource::ClientMetrics(name) => {
+                Arc::make_mut(&mut self.telemetry).replace(name, values)
+            }
+            SettingResource::Quota(entity) => {
+                Arc::make_mut(&mut self.quotas).replace(entity, values)
+            }
             SettingResource::Group(id) if values.is_empty() => {
                 Arc::make_mut(&mut self.groups).remove(id.as_str());
             }
             SettingResource::Group(id) => {
-                Arc::make_mut(&mut self.groups).insert(id.as_str().into(), Arc::new(values.clone()));
+                Arc::make_mut(&mut self.groups)
+                    .insert(id.as_str().into(), Arc::new(values.clone()));
             }
-            SettingResource::Broker(_) | SettingResource::ScramUser(_) | SettingResource::ClusterSecrets => {}
+            SettingResource::Broker(_)
+            | SettingResource::ScramUser(_)
+            | SettingResource::ClusterSecrets => {}
         }
     }
 
@@ -75,15 +83,17 @@ impl ConfigSnapshot {
     /// `defaults`, overridden by the dynamic settings of a broker, and then by those of the topic.
     pub(crate) fn log_config(&self, defaults: &LogConfig, broker: i32, topic: &str) -> LogConfig {
         let mut config = defaults.clone();
-        let of_brokers =
-            [None, Some(broker)].into_iter().flat_map(|id| self.settings.of(&SettingResource::Broker(id)));
+        let of_brokers = [None, Some(broker)]
+            .into_iter()
+            .flat_map(|id| self.settings.of(&SettingResource::Broker(id)));
         let of_brokers = of_brokers.filter_map(|(name, value)| Some((log_row(name)?.name, value)));
         let of_topic = self
             .topic_settings(topic)
             .iter()
             .filter_map(|(name, value)| Some((LogConfig::row(name)?.name, value)));
         for (name, value) in of_brokers.chain(of_topic) {
-            // The controller has validated the value, but an older version may have had other limits.
+            // The controller has validated the value, but an older version may have had other
+            // limits.
             if let Err(error) = config.set(name, value) {
                 tracing::warn!(topic, %error, "ignoring an invalid topic setting");
             }
@@ -92,7 +102,8 @@ impl ConfigSnapshot {
     }
 }
 
-/// The current [`ConfigSnapshot`]. The registry and all of its brokers share it, so they all see a change at the same moment.
+/// The current [`ConfigSnapshot`]. The registry and all of its brokers share it, so they all see a
+/// change at the same moment.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SharedConfigs {
     current: Arc<ArcSwap<ConfigSnapshot>>,
@@ -105,7 +116,8 @@ impl SharedConfigs {
         Self { broker: Some(id), ..self }
     }
 
-    /// Returns the dynamic value of a setting for this broker. `None` means that the value from the broker's startup configuration applies.
+    /// Returns the dynamic value of a setting for this broker. `None` means that the value from the
+    /// broker's startup configuration applies.
     pub(crate) fn broker_value<T: FromStr>(&self, name: &str) -> Option<T> {
         let snapshot = self.load();
         let value = |id| snapshot.settings.get(&SettingResource::Broker(id), name);
@@ -120,7 +132,12 @@ impl SharedConfigs {
     }
 
     /// Replaces the snapshot. The registry calls this with its lock, after it has saved the state.
-    pub(crate) fn publish(&self, version: u64, cluster: Arc<ClusterState>, settings: &DynamicSettings) {
+    pub(crate) fn publish(
+        &self,
+        version: u64,
+        cluster: Arc<ClusterState>,
+        settings: &DynamicSettings,
+    ) {
         self.current.store(Arc::new(self.load().next(version, cluster, settings)));
     }
 

@@ -1,7 +1,8 @@
 //! [`StoredSetting`]: Kafka's settings that have no effect here, and [`SettingScope`], which finds the settings of a kind of resource.
 //!
-//! The stored settings tune threads, buffers, KRaft, tiered storage, or streams groups. They are checked and kept as text, so that files
-//! and scripts for Kafka work. If a setting protects the cluster, such as a policy class, only its default is accepted.
+//! The stored settings tune threads, buffers, KRaft, tiered storage, or streams groups. They are
+//! checked and kept as text, so that files and scripts for Kafka work. If a setting protects the
+//! cluster, such as a policy class, only its default is accepted.
 
 use std::sync::LazyLock;
 
@@ -27,22 +28,29 @@ pub(crate) struct StoredSetting {
     pub(crate) name: &'static str,
     pub(crate) config_type: ConfigType,
     pub(crate) default: &'static str,
-    /// The allowed values: `*` for any, `=` for only the default, or else a range or a regular expression.
+    /// The allowed values: `*` for any, `=` for only the default, or else a range or a regular
+    /// expression.
     allowed: &'static str,
     pub(crate) is_dynamic: bool,
 }
 
-/// The broker settings that Kafka once had. It ignores them now, and many files and test containers still set them.
+/// The broker settings that Kafka once had. It ignores them now, and many files and test containers
+/// still set them.
 const REMOVED: &str = include_str!("removed_settings.txt");
 
 pub(super) fn is_removed_setting(name: &str) -> bool {
     REMOVED.lines().any(|removed| removed == name)
 }
 
-/// Logs one warning with the names of settings that were accepted but have no effect, if there are any.
-pub(crate) fn warn_of_ignored_settings<'a>(resource: &str, names: impl IntoIterator<Item = &'a String>) {
-    let names =
-        Vec::from_iter(names.into_iter().map(|name| format!("{name:.200}").escape_debug().to_string()));
+/// Logs one warning with the names of settings that were accepted but have no effect, if there are
+/// any.
+pub(crate) fn warn_of_ignored_settings<'a>(
+    resource: &str,
+    names: impl IntoIterator<Item = &'a String>,
+) {
+    let names = Vec::from_iter(
+        names.into_iter().map(|name| format!("{name:.200}").escape_debug().to_string()),
+    );
     if !names.is_empty() {
         tracing::warn!("these settings of {resource} have no effect here: {}", names.join(", "));
     }
@@ -61,7 +69,8 @@ impl SettingScope {
         self.stored_settings().find(|setting| setting.name == name)
     }
 
-    /// Returns the name, built-in default and description of each setting that does not inherit from a broker setting, sorted by name.
+    /// Returns the name, built-in default and description of each setting that does not inherit
+    /// from a broker setting, sorted by name.
     pub(crate) fn defaults(self) -> Vec<(&'static str, Value, String)> {
         let mut all = match self {
             Self::Topic => defaults_of::<TopicConfig>(),
@@ -70,7 +79,8 @@ impl SettingScope {
             Self::ClientMetrics => defaults_of::<SubscriptionResource>(),
         };
         for stored in self.stored_settings() {
-            let default = Value { text: stored.default.to_owned(), config_type: stored.config_type };
+            let default =
+                Value { text: stored.default.to_owned(), config_type: stored.config_type };
             all.insert(
                 all.partition_point(|(name, ..)| *name < stored.name),
                 (stored.name, default, stored.doc().to_owned()),
@@ -94,7 +104,9 @@ impl SettingScope {
             Self::ClientMetrics => SubscriptionResource::default().set_value(name, value),
         };
         match outcome {
-            Some(outcome) => Some(outcome.map_err(|expected| invalid_value(name, value, &expected))),
+            Some(outcome) => {
+                Some(outcome.map_err(|expected| invalid_value(name, value, &expected)))
+            }
             None => Some(self.stored_setting(name)?.check(value)),
         }
     }
@@ -102,7 +114,10 @@ impl SettingScope {
 
 fn defaults_of<C: Settings>() -> Vec<(&'static str, Value, String)> {
     let defaults = C::defaults();
-    C::ROWS.iter().filter_map(|row| Some((row.name, defaults.value(row.name)?, row.summary()))).collect()
+    C::ROWS
+        .iter()
+        .filter_map(|row| Some((row.name, defaults.value(row.name)?, row.summary())))
+        .collect()
 }
 
 /// Returns the message for a value that a setting does not allow.
@@ -112,7 +127,8 @@ pub(super) fn invalid_value(name: &str, value: &str, expected: &str) -> String {
 
 impl StoredSetting {
     fn parse(line: &'static str) -> Option<Self> {
-        let [scope, name, config_type, default, allowed, changes] = line.split(' ').collect::<Vec<_>>()[..]
+        let [scope, name, config_type, default, allowed, changes] =
+            line.split(' ').collect::<Vec<_>>()[..]
         else {
             return None;
         };
@@ -152,18 +168,21 @@ impl StoredSetting {
         if self.allowed == "=" && !is_default {
             return Err(format!("this broker does not support `{name}`: remove it"));
         }
-        self.expectation(value).map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))
+        self.expectation(value)
+            .map_or(Ok(()), |expected| Err(invalid_value(name, value, &expected)))
     }
 
     /// Describes the allowed values, unless `value` is one.
     fn expectation(&self, value: &str) -> Option<String> {
         let (is_valid, expected) = match self.config_type {
             _ if self.allowed.contains('|') => (
-                Regex::new(&format!("^({})$", self.allowed)).is_ok_and(|allowed| allowed.is_match(value)),
+                Regex::new(&format!("^({})$", self.allowed))
+                    .is_ok_and(|allowed| allowed.is_match(value)),
                 self.allowed.replace('|', " or "),
             ),
             ConfigType::Int | ConfigType::Long => {
-                let limit = if self.config_type == ConfigType::Int { i32::MAX.into() } else { i64::MAX };
+                let limit =
+                    if self.config_type == ConfigType::Int { i32::MAX.into() } else { i64::MAX };
                 let (min, max) = self.allowed.split_once("..").unwrap_or_default();
                 let (min, max) = (min.parse().unwrap_or(-limit - 1), max.parse().unwrap_or(limit));
                 (
@@ -171,7 +190,9 @@ impl StoredSetting {
                     format!("a number from {min} to {max}"),
                 )
             }
-            ConfigType::Boolean => (value.to_lowercase().parse::<bool>().is_ok(), "true or false".to_owned()),
+            ConfigType::Boolean => {
+                (value.to_lowercase().parse::<bool>().is_ok(), "true or false".to_owned())
+            }
             ConfigType::Double => (value.parse::<f64>().is_ok(), "a number".to_owned()),
             ConfigType::String | ConfigType::List => return None,
         };

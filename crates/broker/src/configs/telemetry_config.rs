@@ -1,4 +1,5 @@
-//! Client telemetry (KIP-714): the receiver of the metrics, and the subscriptions that ask for them.
+//! Client telemetry (KIP-714): the receiver of the metrics, and the subscriptions that ask for
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,7 +23,8 @@ const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
 pub struct TelemetryReceiver(pub(crate) Arc<dyn Fn(ClientTelemetry) + Send + Sync>);
 
 impl TelemetryReceiver {
-    /// Creates a receiver that calls `receive` on a blocking thread. The client's connection waits for it.
+    /// Creates a receiver that calls `receive` on a blocking thread. The client's connection waits
+    /// for it.
     pub fn new(receive: impl Fn(ClientTelemetry) + Send + Sync + 'static) -> Self {
         Self(Arc::new(receive))
     }
@@ -46,22 +48,31 @@ pub struct ClientTelemetry {
     pub is_terminating: bool,
     /// The time after which the client counts as gone, unless it pushes again.
     pub lifetime: Duration,
-    /// OTLP's `MetricsData`, decompressed. An OpenTelemetry collector takes it as `ExportMetricsServiceRequest`.
+    /// OTLP's `MetricsData`, decompressed. An OpenTelemetry collector takes it as
+    /// `ExportMetricsServiceRequest`.
     pub payload: Vec<u8>,
     pub(crate) requested: Vec<String>,
 }
 
 impl ClientTelemetry {
-    /// Decodes the metrics that the subscription asks for. They have names such as `org.apache.kafka.producer.record.send.total`.
+    /// Decodes the metrics that the subscription asks for. They have names such as
+    /// `org.apache.kafka.producer.record.send.total`.
     ///
-    /// While a hostile payload is decoded, it can take 100 times its size. Decode one at a time if clients are not trusted.
+    /// While a hostile payload is decoded, it can take 100 times its size. Decode one at a time if
+    /// clients are not trusted.
     ///
     /// # Errors
     /// The payload is malformed, or its metrics would take too much memory.
     pub fn metrics(&self) -> Result<Metrics, PayloadError> {
         let labels = MetricLabels::default().with("client_id", &self.client_id);
-        let all = otlp::decode(&self.payload, &labels.with("client_instance_id", self.client_instance_id))?;
-        Ok(all.into_iter().filter(|metric| otlp::is_requested(&metric.name, &self.requested)).collect())
+        let all = otlp::decode(
+            &self.payload,
+            &labels.with("client_instance_id", self.client_instance_id),
+        )?;
+        Ok(all
+            .into_iter()
+            .filter(|metric| otlp::is_requested(&metric.name, &self.requested))
+            .collect())
     }
 }
 
@@ -91,10 +102,11 @@ const CLIENT_PATTERNS: Custom<Vec<(String, Regex)>> = Custom {
     config_type: ConfigType::List,
     parse: |list| list_items(list).map(parse_client_pattern).collect(),
     format: |list| {
-        Vec::from_iter(list.iter().map(|(selector, pattern)| format!("{selector}={pattern}"))).join(",")
+        Vec::from_iter(list.iter().map(|(selector, pattern)| format!("{selector}={pattern}")))
+            .join(",")
     },
-    expected: "a list of SELECTOR=PATTERN, with the selectors client_instance_id, client_id, client_software_name, \
-               client_software_version, client_source_address, client_source_port",
+    expected: "a list of SELECTOR=PATTERN, with the selectors client_instance_id, client_id, \
+        client_software_name, client_software_version, client_source_address, client_source_port",
 };
 const CLIENT_SELECTORS: [&str; 6] = [
     "client_instance_id",
@@ -146,12 +158,15 @@ impl TelemetrySubscriptions {
         };
         let applies = |resource: &&SubscriptionResource| resource.patterns.iter().all(matches);
         let resources: Vec<_> = self.0.values().filter(applies).collect();
-        let interval = resources.iter().map(|resource| resource.interval).min().unwrap_or(DEFAULT_INTERVAL);
+        let interval =
+            resources.iter().map(|resource| resource.interval).min().unwrap_or(DEFAULT_INTERVAL);
         let metrics: BTreeSet<String> =
             resources.iter().flat_map(|resource| resource.metrics.clone()).collect();
-        let metrics = if metrics.contains("*") { vec!["*".to_owned()] } else { Vec::from_iter(metrics) };
-        let id = crc32c::crc32c(format!("{},{}", interval.as_millis(), metrics.join(",")).as_bytes())
-            .cast_signed();
+        let metrics =
+            if metrics.contains("*") { vec!["*".to_owned()] } else { Vec::from_iter(metrics) };
+        let id =
+            crc32c::crc32c(format!("{},{}", interval.as_millis(), metrics.join(",")).as_bytes())
+                .cast_signed();
         ClientSubscription { id, metrics, interval }
     }
 }
@@ -176,7 +191,11 @@ mod tests {
             [("app-1", "x,y,z", 1), ("app-12", "x,y", 2), ("app-3", "*", 1), ("other", "", 300)]
         {
             let found = all.of_client(&[("client_id", client), ("client_software_name", "milena")]);
-            assert_eq!((&*found.metrics.join(","), found.interval.as_secs()), (metrics, seconds), "{client}");
+            assert_eq!(
+                (&*found.metrics.join(","), found.interval.as_secs()),
+                (metrics, seconds),
+                "{client}"
+            );
             assert!(ids.insert(found.id), "{client}");
         }
     }

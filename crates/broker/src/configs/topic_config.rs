@@ -12,8 +12,8 @@ pub(crate) fn log_row(name: &str) -> Option<&'static Row> {
 }
 
 settings! {
-    /// The settings of a topic that do not inherit a default from a broker setting. Code that needs them reads their text from the
-    /// `ConfigSnapshot`.
+    /// The settings of a topic that do not inherit a default from a broker setting. Code that needs
+    /// them reads their text from the `ConfigSnapshot`.
     pub(super) struct TopicConfig: Default;
 
     /// Whether share groups can use this topic for dead letters.
@@ -31,7 +31,8 @@ const THROTTLED_REPLICAS: Custom<String> = Custom {
     ..TEXT
 };
 
-/// The value of `leader.replication.throttled.replicas` and `follower.replication.throttled.replicas`.
+/// The value of `leader.replication.throttled.replicas` and
+/// `follower.replication.throttled.replicas`.
 #[derive(Debug)]
 pub(crate) enum ThrottledReplicas {
     All,

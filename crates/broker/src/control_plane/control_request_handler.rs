@@ -24,7 +24,8 @@ pub(crate) struct TopicOutcomes {
     pub(crate) partitions: Vec<(i32, ErrorCode)>,
 }
 
-/// Applies the controller's requests one after the other. Blocking (Kafka: `ReplicaManager.replicaStateChangeLock`).
+/// Applies the controller's requests one after the other. Blocking (Kafka:
+/// `ReplicaManager.replicaStateChangeLock`).
 #[derive(Debug)]
 pub(crate) struct ControlRequestHandler {
     fence: Mutex<ControlFence>,
@@ -62,14 +63,19 @@ impl ControlRequestHandler {
         self.register(info, |_| {}, |_| {})
     }
 
-    /// Registers the broker again after its log directory was recovered, and serves partitions again. Each log may have lost
-    /// records.
+    /// Registers the broker again after its log directory was recovered, and serves partitions
+    /// again. Each log may have lost records.
     pub(crate) fn register_recovered(&self, info: BrokerInfo) -> Result<(), ClusterRegistryError> {
-        self.register(info, |intact_logs| *intact_logs = IntactLogs::default(), ReplicaManager::go_online)
+        self.register(
+            info,
+            |intact_logs| *intact_logs = IntactLogs::default(),
+            ReplicaManager::go_online,
+        )
     }
 
-    /// Registers the broker while the `ControlFence` is locked. The lock matters because no request for the old broker epoch may change a
-    /// recovered log, and no request for the new one may come before stray replicas are removed.
+    /// Registers the broker while the `ControlFence` is locked. The lock matters because no request
+    /// for the old broker epoch may change a recovered log, and no request for the new one may come
+    /// before stray replicas are removed.
     fn register(
         &self,
         info: BrokerInfo,
@@ -88,8 +94,8 @@ impl ControlRequestHandler {
         Ok(())
     }
 
-    /// Applies roles with a newer leader epoch (Kafka: `ReplicaManager.becomeLeaderOrFollower`). The results are in the order of the
-    /// request's topics.
+    /// Applies roles with a newer leader epoch (Kafka: `ReplicaManager.becomeLeaderOrFollower`).
+    /// The results are in the order of the request's topics.
     ///
     /// # Errors
     /// Like [`ControlFence::admit`].
@@ -112,9 +118,11 @@ impl ControlRequestHandler {
         let mut states = request.topics.iter().flat_map(|topic| &topic.partitions);
         if states.any(|(_, state)| state.leader == NO_LEADER) {
             let logs = self.replica_manager.leaderless_logs();
-            if let Err(error) = self.registry.report_leaderless_logs(self.node_id, self.broker_epoch(), logs)
+            if let Err(error) =
+                self.registry.report_leaderless_logs(self.node_id, self.broker_epoch(), logs)
             {
-                tracing::debug!(%error, "the logs of leaderless partitions will be reported after the next registration");
+                tracing::debug!(%error, "the logs of leaderless partitions will be reported after \
+                    the next registration");
             }
         }
         Ok(outcomes)
@@ -127,12 +135,13 @@ impl ControlRequestHandler {
         durable: &ClusterState,
     ) -> (LeaderAndIsrTopic, TopicOutcomes) {
         let name = topic.name.clone();
-        let mut update = LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
+        let mut update =
+            LeaderAndIsrTopic { name: name.clone(), id: topic.id, partitions: Vec::new() };
         let mut outcomes = TopicOutcomes { topic: name, partitions: Vec::new() };
         for (number, state) in &topic.partitions {
             let current = self.leader_epoch(&topic.name, *number);
-            // The role may be from before the deletion of the topic, and arrive after this broker has deleted its log. Do not create the
-            // log again.
+            // The role may be from before the deletion of the topic, and arrive after this broker
+            // has deleted its log. Do not create the log again.
             let is_obsolete = !durable.assigns(&topic.name, topic.id, *number, self.node_id);
             if is_obsolete || !state.replicas.contains(&self.node_id) {
                 outcomes.partitions.push((*number, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
@@ -194,8 +203,11 @@ impl ControlRequestHandler {
             ErrorCode::STALE_CONTROLLER_EPOCH
         })?;
         let now = self.metadata_cache.load();
-        let died: Vec<i32> =
-            before.brokers().map(|broker| broker.id).filter(|id| now.broker(*id).is_none()).collect();
+        let died: Vec<i32> = before
+            .brokers()
+            .map(|broker| broker.id)
+            .filter(|id| now.broker(*id).is_none())
+            .collect();
         if !died.is_empty() {
             self.replica_manager.handle_broker_failures(&died);
         }
@@ -223,9 +235,11 @@ impl ControlRequestHandler {
         self.replica_manager.partition(topic, number).ok().map(|partition| partition.leader_epoch())
     }
 
-    /// Removes replicas and topics whose removal this broker has missed, because it was down or the controller died.
+    /// Removes replicas and topics whose removal this broker has missed, because it was down or the
+    /// controller died.
     ///
-    /// A broker gets a role only after the role is stored. So a replica that is not in the stored state was removed.
+    /// A broker gets a role only after the role is stored. So a replica that is not in the stored
+    /// state was removed.
     fn remove_strays(&self) {
         let state = self.registry.cluster_state();
         self.stop_strays(&state);
@@ -236,7 +250,11 @@ impl ControlRequestHandler {
 
     fn stop_strays(&self, state: &ClusterState) {
         let stray = |name: &str, number: i32| {
-            let id = self.replica_manager.partition(name, number).ok().map(|partition| partition.topic_id());
+            let id = self
+                .replica_manager
+                .partition(name, number)
+                .ok()
+                .map(|partition| partition.topic_id());
             id.is_some_and(|id| !state.assigns(name, id, number, self.node_id))
         };
         let mut request = StopReplica::default();
@@ -244,11 +262,15 @@ impl ControlRequestHandler {
             let name = partition.name();
             if stray(&name.topic, name.partition) {
                 tracing::info!(partition = %name, "removing a replica that is no longer assigned");
-                let partition =
-                    StopReplicaPartition { partition: name.partition, leader_epoch: -1, delete: true };
-                request
-                    .topics
-                    .push(StopReplicaTopic { name: name.topic.as_str().into(), partitions: vec![partition] });
+                let partition = StopReplicaPartition {
+                    partition: name.partition,
+                    leader_epoch: -1,
+                    delete: true,
+                };
+                request.topics.push(StopReplicaTopic {
+                    name: name.topic.as_str().into(),
+                    partitions: vec![partition],
+                });
             }
         }
         self.replica_manager.stop_replicas(&request);
@@ -292,11 +314,13 @@ impl LocalBroker for ControlRequestHandler {
         match &request.body {
             ControlBody::LeaderAndIsr(body) => {
                 let outcomes = self.leader_and_isr(stamp, body)?;
-                let failed = outcomes.into_iter().flat_map(|TopicOutcomes { topic, partitions }| {
-                    let failed =
-                        partitions.into_iter().filter(|(_, code)| *code == ErrorCode::KAFKA_STORAGE_ERROR);
-                    failed.map(move |(partition, _)| (topic.clone(), partition))
-                });
+                let failed =
+                    outcomes.into_iter().flat_map(|TopicOutcomes { topic, partitions }| {
+                        let failed = partitions
+                            .into_iter()
+                            .filter(|(_, code)| *code == ErrorCode::KAFKA_STORAGE_ERROR);
+                        failed.map(move |(partition, _)| (topic.clone(), partition))
+                    });
                 return Ok(failed.collect());
             }
             ControlBody::StopReplica(body) => drop(self.stop_replica(stamp, body)?),

@@ -13,7 +13,8 @@ const MAX_CLIENTS: usize = 500;
 /// The maximum number of partitions of one client whose silence is measured.
 const MAX_PARTITIONS: usize = 1_000;
 const MAX_NAME_CHARS: usize = 100;
-/// A client without a record in this time before a fault is idle. Its silence is not caused by the fault.
+/// A client without a record in this time before a fault is idle. Its silence is not caused by the
+/// fault.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connections with the same client.id and library, as all brokers together see them.
@@ -26,7 +27,8 @@ pub struct ClientStatus {
     pub library: String,
     /// The records that the brokers have appended for it.
     pub records: u64,
-    /// The longest time in which one of its partitions got no record from it. `None` if it does not produce.
+    /// The longest time in which one of its partitions got no record from it. `None` if it does not
+    /// produce.
     pub partition_silence: Option<Duration>,
     /// The longest time in which no partition got a record from it. `None` if it does not produce.
     pub total_silence: Option<Duration>,
@@ -106,8 +108,8 @@ impl ClientTable {
             .collect()
     }
 
-    /// False until the first call of [`status`](Self::status), so that a cluster whose status nobody reads does not pay for the
-    /// measurement.
+    /// False until the first call of [`status`](Self::status), so that a cluster whose status
+    /// nobody reads does not pay for the measurement.
     pub(crate) fn is_measuring(&self) -> bool {
         self.is_measuring.load(Ordering::Relaxed)
     }
@@ -148,11 +150,17 @@ impl ClientActivity {
         let appends = &mut *self.0.lock();
         appends.records += records;
         appends.total.get_or_insert(Silence::new(now)).end(now);
-        if let Some(silence) = appends.topics.get_mut(topic).and_then(|topic| topic.get_mut(&partition)) {
+        if let Some(silence) =
+            appends.topics.get_mut(topic).and_then(|topic| topic.get_mut(&partition))
+        {
             silence.end(now);
         } else if appends.partition_count < MAX_PARTITIONS {
             appends.partition_count += 1;
-            appends.topics.entry(topic.to_owned()).or_default().insert(partition, Silence::new(now));
+            appends
+                .topics
+                .entry(topic.to_owned())
+                .or_default()
+                .insert(partition, Silence::new(now));
         }
     }
 }

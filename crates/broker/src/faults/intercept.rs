@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use milena_protocol::messages::ProduceRequest;
 use milena_protocol::{
-    ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header, encode_response,
+    ApiKey, Decoder, EncodeError, ErrorCode, Frame, Message, Request, decode_response_header,
+    encode_response,
 };
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -22,8 +23,8 @@ pub(crate) const BROKER_CLIENT_ID: &str = "milena-broker";
 /// Size of the length field before a frame.
 const LENGTH_PREFIX: usize = 4;
 
-/// The APIs that only brokers send to each other. For all other APIs, an intercept ignores requests from brokers unless it explicitly
-/// includes them.
+/// The APIs that only brokers send to each other. For all other APIs, an intercept ignores requests
+/// from brokers unless it explicitly includes them.
 const APIS_OF_BROKERS: [ApiKey; 11] = [
     ApiKey::LeaderAndIsr,
     ApiKey::StopReplica,
@@ -61,10 +62,14 @@ pub struct Intercept {
 }
 
 impl Intercept {
-    /// Selects all requests of this API, from all clients and to all brokers. It spares the requests between brokers, such as the fetches
-    /// of followers, unless only brokers use the API.
+    /// Selects all requests of this API, from all clients and to all brokers. It spares the
+    /// requests between brokers, such as the fetches of followers, unless only brokers use the API.
     pub fn on(api: ApiKey) -> Self {
-        Self { api: Some(api), includes_brokers: APIS_OF_BROKERS.contains(&api), ..Self::on_all_apis() }
+        Self {
+            api: Some(api),
+            includes_brokers: APIS_OF_BROKERS.contains(&api),
+            ..Self::on_all_apis()
+        }
     }
 
     pub(crate) fn on_all_apis() -> Self {
@@ -79,7 +84,8 @@ impl Intercept {
         }
     }
 
-    /// Selects only requests with this `client.id`. Brokers use `milena-broker`, except in WriteTxnMarkers.
+    /// Selects only requests with this `client.id`. Brokers use `milena-broker`, except in
+    /// WriteTxnMarkers.
     pub fn client_id(mut self, id: impl Into<String>) -> Self {
         self.client_id = Some(id.into());
         self
@@ -91,16 +97,18 @@ impl Intercept {
         self
     }
 
-    /// Selects only requests that name this topic. The action applies to the whole request, including its other topics.
+    /// Selects only requests that name this topic. The action applies to the whole request,
+    /// including its other topics.
     ///
-    /// For Produce, Fetch, ListOffsets, Metadata, OffsetCommit and TxnOffsetCommit. A fetch in a session names only the partitions whose
-    /// position has changed.
+    /// For Produce, Fetch, ListOffsets, Metadata, OffsetCommit and TxnOffsetCommit. A fetch in a
+    /// session names only the partitions whose position has changed.
     pub fn topic(mut self, name: impl Into<String>) -> Self {
         self.topic = Some(name.into());
         self
     }
 
-    /// Selects only a fraction of the requests, above 0 and up to 1. They are spread evenly: 0.25 selects every fourth request.
+    /// Selects only a fraction of the requests, above 0 and up to 1. They are spread evenly: 0.25
+    /// selects every fourth request.
     pub fn fraction(mut self, fraction: f64) -> Self {
         self.fraction = fraction;
         self
@@ -198,11 +206,12 @@ impl fmt::Debug for Action {
     }
 }
 
-pub(crate) type ChangeResponse = Arc<dyn Fn(&Frame, InterceptedCall) -> Result<Frame, String> + Send + Sync>;
+pub(crate) type ChangeResponse =
+    Arc<dyn Fn(&Frame, InterceptedCall) -> Result<Frame, String> + Send + Sync>;
 
 impl InterceptAction {
-    /// Responds with this error, without handling the request. Depending on the API, the error is for the whole request, or for each of its
-    /// topics, partitions or groups.
+    /// Responds with this error, without handling the request. Depending on the API, the error is
+    /// for the whole request, or for each of its topics, partitions or groups.
     #[must_use]
     pub fn error(code: ErrorCode) -> Self {
         Self(Action::Error(code))
@@ -214,7 +223,8 @@ impl InterceptAction {
         Self(Action::Delay(by))
     }
 
-    /// Ignores the request. Responses are sent in order, so its connection gets no further responses.
+    /// Ignores the request. Responses are sent in order, so its connection gets no further
+    /// responses.
     #[must_use]
     pub fn lose_request() -> Self {
         Self(Action::LoseRequest)
@@ -238,9 +248,12 @@ impl InterceptAction {
         Self(Action::DisconnectAfterHandling)
     }
 
-    /// Responds with the result of `response`, without handling the request. A produce request with acks=0 gets no response.
+    /// Responds with the result of `response`, without handling the request. A produce request with
+    /// acks=0 gets no response.
     #[must_use]
-    pub fn respond<R: Request>(response: impl Fn(&R) -> R::Response + Send + Sync + 'static) -> Self {
+    pub fn respond<R: Request>(
+        response: impl Fn(&R) -> R::Response + Send + Sync + 'static,
+    ) -> Self {
         Self(Action::Respond(R::API_KEY, Arc::new(move |body, call| call.respond(body, &response))))
     }
 
@@ -249,10 +262,13 @@ impl InterceptAction {
     pub fn change<R: Request>(change: impl Fn(&mut R::Response) + Send + Sync + 'static) -> Self {
         let change: ChangeResponse = Arc::new(move |frame, call| {
             let mut decoder = Decoder::new(frame.to_bytes().slice(LENGTH_PREFIX..));
-            decode_response_header(&mut decoder, R::API_KEY, call.version).map_err(to_string_error)?;
-            let mut response = R::Response::decode(&mut decoder, call.version).map_err(to_string_error)?;
+            decode_response_header(&mut decoder, R::API_KEY, call.version)
+                .map_err(to_string_error)?;
+            let mut response =
+                R::Response::decode(&mut decoder, call.version).map_err(to_string_error)?;
             change(&mut response);
-            encode_response(R::API_KEY, call.version, call.correlation_id, &response).map_err(to_string_error)
+            encode_response(R::API_KEY, call.version, call.correlation_id, &response)
+                .map_err(to_string_error)
         });
         Self(Action::Change(R::API_KEY, change))
     }
@@ -335,7 +351,9 @@ impl Intercepts {
         intercept: Intercept,
         action: InterceptAction,
     ) -> Result<(FaultId, Arc<AtomicU64>), InvalidIntercept> {
-        if let Some((other, api)) = action.api().zip(intercept.api).filter(|(other, api)| other != api) {
+        if let Some((other, api)) =
+            action.api().zip(intercept.api).filter(|(other, api)| other != api)
+        {
             return Err(InvalidIntercept::OtherApi { action: other.name(), api: api.name() });
         }
         if intercept.times == Some(0) {
@@ -353,7 +371,14 @@ impl Intercepts {
         *last += 1;
         entries.insert(
             *last,
-            ActiveIntercept { intercept, what, action: action.0, ended, matched: 0, hits: Arc::clone(&hits) },
+            ActiveIntercept {
+                intercept,
+                what,
+                action: action.0,
+                ended,
+                matched: 0,
+                hits: Arc::clone(&hits),
+            },
         );
         self.any.store(true, Ordering::Release);
         Ok((*last, hits))
@@ -370,13 +395,15 @@ impl Intercepts {
 
     pub(crate) fn describe(&self, broker: i32) -> Vec<String> {
         let (_, entries) = &*self.state.lock();
-        let mine = entries.values().filter(|entry| entry.intercept.broker.is_none_or(|id| id == broker));
-        let words = |ActiveIntercept { what, intercept, .. }: &ActiveIntercept| match intercept.times {
-            None => Some(what.clone()),
-            // The intercept has used up its number of matches.
-            Some(0) => None,
-            Some(left) => Some(format!("{what} ({left} more)")),
-        };
+        let mine =
+            entries.values().filter(|entry| entry.intercept.broker.is_none_or(|id| id == broker));
+        let words =
+            |ActiveIntercept { what, intercept, .. }: &ActiveIntercept| match intercept.times {
+                None => Some(what.clone()),
+                // The intercept has used up its number of matches.
+                Some(0) => None,
+                Some(left) => Some(format!("{what} ({left} more)")),
+            };
         mine.filter_map(words).collect()
     }
 
@@ -409,12 +436,14 @@ pub(crate) struct InterceptedCall {
     pub(crate) correlation_id: i32,
 }
 
-/// Decodes the body of a request and creates the response. `None` if the client expects no response.
+/// Decodes the body of a request and creates the response. `None` if the client expects no
+/// response.
 pub(crate) type MakeResponse =
     Arc<dyn Fn(&mut Decoder, InterceptedCall) -> Result<Option<Frame>, String> + Send + Sync>;
 
 impl InterceptedCall {
-    /// Decodes the body of the request, and encodes the response to it. `None` if the client expects no response.
+    /// Decodes the body of the request, and encodes the response to it. `None` if the client
+    /// expects no response.
     pub(crate) fn respond<R: Request>(
         self,
         body: &mut Decoder,
@@ -423,9 +452,12 @@ impl InterceptedCall {
         match &R::decode(body, self.version) {
             Err(error) => Err(error.to_string()),
             Ok(request) if expects_no_response(request) => Ok(None),
-            Ok(request) => {
-                to_response(encode_response(R::API_KEY, self.version, self.correlation_id, &respond(request)))
-            }
+            Ok(request) => to_response(encode_response(
+                R::API_KEY,
+                self.version,
+                self.correlation_id,
+                &respond(request),
+            )),
         }
     }
 }
@@ -471,7 +503,18 @@ impl MockedPartitions {
             .unwrap_or_default()
     }
 
-    pub(crate) fn change(&self, topic: &str, partition: i32, change: impl FnOnce(&mut MockedPartition)) {
-        change(self.0.get_or_init(Mutex::default).lock().entry((topic.to_owned(), partition)).or_default());
+    pub(crate) fn change(
+        &self,
+        topic: &str,
+        partition: i32,
+        change: impl FnOnce(&mut MockedPartition),
+    ) {
+        change(
+            self.0
+                .get_or_init(Mutex::default)
+                .lock()
+                .entry((topic.to_owned(), partition))
+                .or_default(),
+        );
     }
 }

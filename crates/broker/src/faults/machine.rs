@@ -64,7 +64,8 @@ impl BrokerMachine {
     fn apply(&self, faults: &BTreeMap<FaultId, MachineFault>) {
         let faults = || faults.values();
         self.disk.set_full(faults().any(|fault| matches!(fault, MachineFault::DiskFull)));
-        self.disk.set_failing_syncs(faults().any(|fault| matches!(fault, MachineFault::FsyncFails)));
+        self.disk
+            .set_failing_syncs(faults().any(|fault| matches!(fault, MachineFault::FsyncFails)));
         let mut slow = Duration::ZERO;
         let mut skew = 0_i64;
         for fault in faults() {

@@ -1,7 +1,8 @@
 //! The faults of an [`EmbeddedCluster`](crate::EmbeddedCluster).
 //!
-//! Start with [`BrokerFaults`]. A fault affects the network, the machine (disk and clock) or single requests, until its [`FaultGuard`] is
-//! dropped. The [`Journal`] records the faults, and what the clients did meanwhile.
+//! Start with [`BrokerFaults`]. A fault affects the network, the machine (disk and clock) or single
+//! requests, until its [`FaultGuard`] is dropped. The [`Journal`] records the faults, and what the
+//! clients did meanwhile.
 
 mod client_activity;
 mod intercept;
@@ -28,7 +29,8 @@ use self::stream::LinkState;
 pub use self::client_activity::ClientStatus;
 pub(crate) use self::client_activity::{ClientActivity, ClientTable};
 pub(crate) use self::intercept::{
-    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts, SelectedRequest,
+    Action, BROKER_CLIENT_ID, ChangeResponse, Intercepted, InterceptedCall, Intercepts,
+    SelectedRequest,
 };
 pub use self::intercept::{Intercept, InterceptAction, MockedPartition};
 pub(crate) use self::machine::{BrokerMachine, MachineFault};
@@ -47,7 +49,11 @@ pub(crate) struct BrokerFaults {
 
 impl BrokerFaults {
     /// Creates the faults of a broker in this network.
-    pub(crate) fn new(broker: i32, network: Arc<FaultyNetwork>, intercepts: Arc<Intercepts>) -> Self {
+    pub(crate) fn new(
+        broker: i32,
+        network: Arc<FaultyNetwork>,
+        intercepts: Arc<Intercepts>,
+    ) -> Self {
         Self {
             host: Host::new(broker, network),
             machine: Arc::default(),
@@ -63,7 +69,8 @@ impl BrokerFaults {
     }
 }
 
-/// A broker's place in the network. All its sockets must be created here, and not with tokio, or the faults would not affect them.
+/// A broker's place in the network. All its sockets must be created here, and not with tokio, or
+/// the faults would not affect them.
 #[derive(Debug, Clone)]
 pub(crate) struct Host {
     broker: i32,
@@ -107,13 +114,20 @@ impl Host {
 
     /// Waits until the broker is not in a black hole.
     pub(crate) async fn wait_until_reachable(&self) {
-        self.wait_until_connected(Link::Accepted { at: self.broker, is_for_clients: false }, Direction::In)
-            .await;
+        self.wait_until_connected(
+            Link::Accepted { at: self.broker, is_for_clients: false },
+            Direction::In,
+        )
+        .await;
     }
 
     async fn wait_until_connected(&self, link: Link, direction: Direction) {
-        let mut link_state = LinkState::new(self.network.clone(), self.network.new_link(), link, direction);
-        poll_fn(|context| if link_state.is_cut_off(context) { Poll::Pending } else { Poll::Ready(()) }).await;
+        let mut link_state =
+            LinkState::new(self.network.clone(), self.network.new_link(), link, direction);
+        poll_fn(
+            |context| if link_state.is_cut_off(context) { Poll::Pending } else { Poll::Ready(()) },
+        )
+        .await;
     }
 }
 
@@ -122,8 +136,9 @@ pub(crate) type Undo = Box<dyn FnOnce() + Send + Sync>;
 
 /// An active fault of an [`EmbeddedCluster`](crate::EmbeddedCluster). It ends when this is dropped.
 ///
-/// Several faults can be active: a broker is in a black hole until both of two black holes have ended, and two delays add up. A guard may
-/// outlive its cluster, and does not keep any of its resources.
+/// Several faults can be active: a broker is in a black hole until both of two black holes have
+/// ended, and two delays add up. A guard may outlive its cluster, and does not keep any of its
+/// resources.
 #[must_use = "the fault ends when the guard is dropped: give it a name, or `keep` it"]
 pub struct FaultGuard {
     what: String,
@@ -148,7 +163,8 @@ impl FaultGuard {
         &self.what
     }
 
-    /// The number of requests that an intercept or a cut of a client has hit so far. `None` for other faults.
+    /// The number of requests that an intercept or a cut of a client has hit so far. `None` for
+    /// other faults.
     #[must_use]
     pub fn hits(&self) -> Option<u64> {
         self.hits.as_ref().map(|hits| hits.load(Ordering::Relaxed))
@@ -157,7 +173,8 @@ impl FaultGuard {
     /// Ends the fault, like dropping the guard.
     pub fn heal(self) {}
 
-    /// Keeps the fault without a guard, until [`EmbeddedCluster::heal`](crate::EmbeddedCluster::heal) ends it.
+    /// Keeps the fault without a guard, until
+    /// [`EmbeddedCluster::heal`](crate::EmbeddedCluster::heal) ends it.
     pub fn keep(mut self) {
         self.undo.clear();
     }

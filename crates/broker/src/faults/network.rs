@@ -47,11 +47,15 @@ impl NetFault {
         match (self, link) {
             (Self::BlackHole(id), Link::Accepted { at, .. }) => *id == at,
             (Self::BlackHole(id), Link::Connected { from, to }) => [from, to].contains(id),
-            (Self::Clients(id), Link::Accepted { at, is_for_clients }) => is_for_clients && *id == at,
-            (Self::OneWay { from: sender, to: receiver }, Link::Connected { from, to }) => match direction {
-                Direction::Out => (*sender, *receiver) == (from, to),
-                Direction::In => (*sender, *receiver) == (to, from),
-            },
+            (Self::Clients(id), Link::Accepted { at, is_for_clients }) => {
+                is_for_clients && *id == at
+            }
+            (Self::OneWay { from: sender, to: receiver }, Link::Connected { from, to }) => {
+                match direction {
+                    Direction::Out => (*sender, *receiver) == (from, to),
+                    Direction::In => (*sender, *receiver) == (to, from),
+                }
+            }
             _ => false,
         }
     }
@@ -71,7 +75,8 @@ impl FaultEffect {
     }
 }
 
-/// A network with its faults. Without faults, a connection costs one atomic load for each read and write.
+/// A network with its faults. Without faults, a connection costs one atomic load for each read and
+/// write.
 #[derive(Debug, Default)]
 pub(crate) struct FaultyNetwork {
     /// Increases with each fault that starts or ends. Changes under the lock.
@@ -90,8 +95,8 @@ struct NetworkState {
     /// Wakers of connections that wait for the end of a fault.
     waiting: HashMap<(LinkId, Direction), Waker>,
     listeners: Vec<Weak<ListenerSocket>>,
-    /// Connections and listeners that a broker has closed while they were cut off. They stay open, because the other end must not notice it
-    /// before the fault ends.
+    /// Connections and listeners that a broker has closed while they were cut off. They stay open,
+    /// because the other end must not notice it before the fault ends.
     unclosed: Vec<(Link, TcpStream)>,
     unclosed_listeners: Vec<Arc<ListenerSocket>>,
 }
@@ -113,7 +118,9 @@ impl FaultyNetwork {
 
     /// Ends all faults of one broker, or of all.
     pub(crate) fn heal(&self, broker: Option<i32>) {
-        self.change(|state| state.faults.retain(|_, fault| broker.is_some_and(|id| !fault.concerns(id))));
+        self.change(|state| {
+            state.faults.retain(|_, fault| broker.is_some_and(|id| !fault.concerns(id)))
+        });
     }
 
     pub(crate) fn is_black_hole(&self, broker: i32) -> bool {
@@ -131,12 +138,15 @@ impl FaultyNetwork {
             NetFault::OneWay { from, to } => format!("{from} does not reach {to}"),
             NetFault::Clients(_) => "cut off from clients".to_owned(),
             NetFault::Delay(_, delay) => format!("delayed by {delay:?}"),
-            NetFault::Throttle(_, throttle) => format!("throttled to {} B/s", throttle.bytes_per_second),
+            NetFault::Throttle(_, throttle) => {
+                format!("throttled to {} B/s", throttle.bytes_per_second)
+            }
         })
         .collect()
     }
 
-    /// Changes the faults and wakes all connections. When this returns, listeners have stopped or resumed accepting connections.
+    /// Changes the faults and wakes all connections. When this returns, listeners have stopped or
+    /// resumed accepting connections.
     fn change<T>(&self, change: impl FnOnce(&mut NetworkState) -> T) -> T {
         let mut state = self.state.lock();
         let response = change(&mut state);
@@ -145,7 +155,8 @@ impl FaultyNetwork {
         let is_cut = |link, direction| faults.values().any(|fault| fault.cuts(link, direction));
         let is_silent = |link| is_cut(link, Direction::In) || is_cut(link, Direction::Out);
         unclosed.retain(|(link, _)| is_silent(*link));
-        // First close the listeners of dead brokers, so that they do not accept connections again for a moment.
+        // First close the listeners of dead brokers, so that they do not accept connections again
+        // for a moment.
         unclosed_listeners.retain(|listener| is_silent(listener.link()));
         listeners.retain(|listener| match listener.upgrade() {
             Some(listener) => {
@@ -179,7 +190,8 @@ impl FaultyNetwork {
         (self.version.load(Ordering::Acquire), effect_on(&state, link, direction))
     }
 
-    /// Wakes a connection when the faults change. Returns false if they have changed since version `seen`.
+    /// Wakes a connection when the faults change. Returns false if they have changed since version
+    /// `seen`.
     pub(super) fn wait(&self, seen: u64, key: (LinkId, Direction), waker: &Waker) -> bool {
         let mut state = self.state.lock();
         let has_changed = self.version.load(Ordering::Acquire) != seen;
@@ -220,7 +232,11 @@ impl FaultyNetwork {
     }
 
     /// Returns a listener that was kept open, for the restarted broker.
-    pub(super) fn take_unclosed_listener(&self, broker: i32, name: &str) -> Option<Arc<ListenerSocket>> {
+    pub(super) fn take_unclosed_listener(
+        &self,
+        broker: i32,
+        name: &str,
+    ) -> Option<Arc<ListenerSocket>> {
         let unclosed = &mut self.state.lock().unclosed_listeners;
         let found = unclosed.iter().position(|listener| listener.is(broker, name))?;
         Some(unclosed.swap_remove(found))
@@ -228,7 +244,8 @@ impl FaultyNetwork {
 }
 
 fn is_silent(state: &NetworkState, link: Link) -> bool {
-    let cuts = |fault: &NetFault| fault.cuts(link, Direction::In) || fault.cuts(link, Direction::Out);
+    let cuts =
+        |fault: &NetFault| fault.cuts(link, Direction::In) || fault.cuts(link, Direction::Out);
     state.faults.values().any(cuts)
 }
 
@@ -278,8 +295,8 @@ impl Throttle {
     }
 }
 
-/// The ends of a connection, as known by the end that checks for faults. A connection between brokers has two such ends, but only the one
-/// that opened it knows both brokers.
+/// The ends of a connection, as known by the end that checks for faults. A connection between
+/// brokers has two such ends, but only the one that opened it knows both brokers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Link {
     Accepted { at: i32, is_for_clients: bool },
@@ -302,15 +319,17 @@ pub(crate) enum Direction {
     Out,
 }
 
-/// The length of the accept queue, which is Linux's default maximum. With tokio's 128, clients that connect together wait a second for the
-/// retry of their SYN.
+/// The length of the accept queue, which is Linux's default maximum. With tokio's 128, clients that
+/// connect together wait a second for the retry of their SYN.
 const BACKLOG: i32 = os::backlog(4096);
 /// The backlog while connections are blocked. With 0, the kernel would assume a SYN flood.
 const BLOCKED_BACKLOG: i32 = 1;
-/// Number of connections that fill the queue: one more than the backlog, and others in case one is being accepted at this moment.
+/// Number of connections that fill the queue: one more than the backlog, and others in case one is
+/// being accepted at this moment.
 const FILLERS: usize = 4;
 
-/// A listening socket. It outlives a broker that is killed in a black hole, because clients must not see a closed port.
+/// A listening socket. It outlives a broker that is killed in a black hole, because clients must
+/// not see a closed port.
 #[derive(Debug)]
 pub(super) struct ListenerSocket {
     name: String,
@@ -323,7 +342,8 @@ pub(super) struct ListenerSocket {
 impl ListenerSocket {
     pub(super) fn bind(name: &str, link: Link, address: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-        // Allows a port that is in TIME_WAIT. On Windows this option would let another program take the port.
+        // Allows a port that is in TIME_WAIT. On Windows this option would let another program take
+        // the port.
         socket.set_reuse_address(cfg!(unix))?;
         socket.set_nonblocking(true)?;
         socket.bind(&address.into())?;
@@ -337,7 +357,10 @@ impl ListenerSocket {
         self.socket.local_addr()
     }
 
-    pub(super) fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+    pub(super) fn poll_accept(
+        &self,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         self.socket.poll_accept(context)
     }
 
@@ -349,9 +372,11 @@ impl ListenerSocket {
         matches!(self.link, Link::Accepted { at, .. } if at == broker) && self.name == name
     }
 
-    /// Blocks new connections by filling the accept queue, so that the kernel ignores each SYN; or allows them again.
+    /// Blocks new connections by filling the accept queue, so that the kernel ignores each SYN; or
+    /// allows them again.
     ///
-    /// Only Linux does that. On other systems, new connections are established, and wait in the queue without a response.
+    /// Only Linux does that. On other systems, new connections are established, and wait in the
+    /// queue without a response.
     pub(super) fn block_connections(&self, is_blocked: bool) {
         let mut fillers = self.fillers.lock();
         if !os::FULL_BACKLOG_IS_SILENT || is_blocked == fillers.is_some() {
@@ -386,10 +411,14 @@ mod tests {
     async fn burst_of_connections_fits_into_the_backlog() {
         let link = Link::Accepted { at: 1, is_for_clients: true };
         let listener = ListenerSocket::bind("test", link, ([127, 0, 0, 1], 0).into()).unwrap();
-        let system_limit = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
+        let system_limit =
+            std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
         for _ in 0..system_limit.trim().parse().unwrap_or(128).min(300) {
-            std::net::TcpStream::connect_timeout(&listener.local_addr().unwrap(), Duration::from_secs(30))
-                .unwrap();
+            std::net::TcpStream::connect_timeout(
+                &listener.local_addr().unwrap(),
+                Duration::from_secs(30),
+            )
+            .unwrap();
         }
     }
 }

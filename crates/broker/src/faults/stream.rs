@@ -36,7 +36,12 @@ pub(super) struct LinkState {
 }
 
 impl LinkState {
-    pub(super) fn new(network: Arc<FaultyNetwork>, id: LinkId, link: Link, direction: Direction) -> Self {
+    pub(super) fn new(
+        network: Arc<FaultyNetwork>,
+        id: LinkId,
+        link: Link,
+        direction: Direction,
+    ) -> Self {
         let (version, effect) = network.effect(link, direction);
         Self {
             network,
@@ -89,12 +94,18 @@ impl LinkState {
                 return Poll::Ready(usize::MAX);
             };
             let direction = self.direction;
-            let free_at =
-                self.effect.throttles.iter().filter_map(|throttle| throttle.free_at(direction)).max();
+            let free_at = self
+                .effect
+                .throttles
+                .iter()
+                .filter_map(|throttle| throttle.free_at(direction))
+                .max();
             match free_at.filter(|at| *at > Instant::now()) {
                 None => return Poll::Ready(allowance),
                 // Check the line again when the timer ends: another connection may have used it.
-                Some(at) if self.wake_on_change(context) => ready!(self.timer.poll_until(at, context)),
+                Some(at) if self.wake_on_change(context) => {
+                    ready!(self.timer.poll_until(at, context))
+                }
                 Some(_) => {}
             }
         }
@@ -110,7 +121,8 @@ impl LinkState {
         if self.is_cut_off(context) {
             return Poll::Pending;
         }
-        // A peer that gave up during a fault has closed its socket. The first write would still succeed, and count as delivered.
+        // A peer that gave up during a fault has closed its socket. The first write would still
+        // succeed, and count as delivered.
         if std::mem::replace(&mut self.written_version, self.version) != self.version
             && let Poll::Ready(Ok(ready)) = pin!(socket.ready(Interest::READABLE)).poll(context)
             && ready.is_read_closed()
@@ -122,7 +134,9 @@ impl LinkState {
             return socket.poll_write_vectored(context, slices);
         }
         let allowance = ready!(self.poll_allowance(context));
-        let Some(first) = slices.iter().find(|slice| !slice.is_empty()) else { return Poll::Ready(Ok(0)) };
+        let Some(first) = slices.iter().find(|slice| !slice.is_empty()) else {
+            return Poll::Ready(Ok(0));
+        };
         let written = ready!(socket.poll_write(context, &first[..first.len().min(allowance)]))?;
         self.charge_throttles(written);
         Poll::Ready(Ok(written))
@@ -157,7 +171,8 @@ impl Drop for LinkState {
     }
 }
 
-/// A connection of a broker. If it is closed while it is cut, it stays open for the other end until the fault ends.
+/// A connection of a broker. If it is closed while it is cut, it stays open for the other end until
+/// the fault ends.
 #[derive(Debug)]
 pub(crate) struct FaultyStream {
     /// Only `drop` takes it.
@@ -245,10 +260,16 @@ impl Inbound {
     }
 
     /// Reads the available data from the socket, as fast as the line allows.
-    fn receive(&mut self, socket: &mut tcp::ReadHalf<'_>, context: &mut Context<'_>) -> io::Result<()> {
+    fn receive(
+        &mut self,
+        socket: &mut tcp::ReadHalf<'_>,
+        context: &mut Context<'_>,
+    ) -> io::Result<()> {
         let mut space = vec![0; READ_BYTES];
         while self.has_room() {
-            let Poll::Ready(allowance) = self.link_state.poll_allowance(context) else { return Ok(()) };
+            let Poll::Ready(allowance) = self.link_state.poll_allowance(context) else {
+                return Ok(());
+            };
             let allowance = allowance.min(READ_BYTES);
             let mut buf = ReadBuf::new(&mut space[..allowance]);
             match Pin::new(&mut *socket).poll_read(context, &mut buf) {
@@ -334,7 +355,11 @@ pub(crate) struct WriteHalf<'a> {
 }
 
 impl AsyncWrite for WriteHalf<'_> {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(buf)])
     }
 
@@ -357,7 +382,11 @@ impl AsyncWrite for WriteHalf<'_> {
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { socket, link_state } = self.get_mut();
-        if link_state.is_cut_off(context) { Poll::Pending } else { Pin::new(socket).poll_shutdown(context) }
+        if link_state.is_cut_off(context) {
+            Poll::Pending
+        } else {
+            Pin::new(socket).poll_shutdown(context)
+        }
     }
 }
 
@@ -375,7 +404,11 @@ impl AsyncRead for FaultyStream {
 }
 
 impl AsyncWrite for FaultyStream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(context, &[IoSlice::new(buf)])
     }
 
@@ -427,7 +460,8 @@ impl FaultyListener {
             None => Arc::new(ListenerSocket::bind(name, link, address)?),
         };
         host.network.add_listener(&socket);
-        let link_state = LinkState::new(host.network.clone(), host.network.new_link(), link, Direction::In);
+        let link_state =
+            LinkState::new(host.network.clone(), host.network.new_link(), link, Direction::In);
         Ok(Self { host: host.clone(), socket, link_state })
     }
 
@@ -437,7 +471,11 @@ impl FaultyListener {
 
     pub(crate) async fn accept(&mut self) -> io::Result<(FaultyStream, SocketAddr)> {
         let (stream, address) = poll_fn(|context| {
-            if self.link_state.is_cut_off(context) { Poll::Pending } else { self.socket.poll_accept(context) }
+            if self.link_state.is_cut_off(context) {
+                Poll::Pending
+            } else {
+                self.socket.poll_accept(context)
+            }
         })
         .await?;
         Ok((FaultyStream::new(&self.host.network, self.socket.link(), stream), address))

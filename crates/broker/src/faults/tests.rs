@@ -1,4 +1,5 @@
-//! Connections in a network with changing faults. Data may be late, but is never lost, repeated or out of order.
+//! Connections in a network with changing faults. Data may be late, but is never lost, repeated or
+//! out of order.
 
 use std::io::IoSlice;
 use std::net::{Ipv4Addr, SocketAddr};

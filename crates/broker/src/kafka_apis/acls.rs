@@ -13,7 +13,8 @@ pub(super) fn check_authorizer(context: &RequestContext) -> Result<(), Controlle
         return Ok(());
     }
     let message = format!(
-        "No Authorizer is configured on the broker: set authorizer.class.name={STANDARD_AUTHORIZER}."
+        "No Authorizer is configured on the broker: set \
+         authorizer.class.name={STANDARD_AUTHORIZER}."
     );
     refuse(ErrorCode::SECURITY_DISABLED, message)
 }

@@ -1,6 +1,7 @@
 //! AddOffsetsToTxn (key 25), versions 0 to 4.
 //!
-//! Adds the group's partition of `__consumer_offsets` to the transaction. Creates that topic if no client has used a group yet.
+//! Adds the group's partition of `__consumer_offsets` to the transaction. Creates that topic if no
+//! client has used a group yet.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
@@ -48,5 +49,12 @@ async fn add_offsets(
         partitions: [TopicPartition::new(OFFSETS_TOPIC, partition)].into(),
         mode: AddPartitionsMode::ByProducer,
     };
-    context.broker.transactions.add_partitions(&request.transactional_id, add).await.receive().await.map(drop)
+    context
+        .broker
+        .transactions
+        .add_partitions(&request.transactional_id, add)
+        .await
+        .receive()
+        .await
+        .map(drop)
 }

@@ -1,7 +1,8 @@
 //! AddPartitionsToTxn (key 24), versions 0 to 5.
 //!
-//! Producers send versions 0 to 3, which add all partitions or none. The later ones are meant for brokers (KIP-890). They need
-//! CLUSTER_ACTION instead, and some clients send them, such as @platformatic/kafka.
+//! Producers send versions 0 to 3, which add all partitions or none. The later ones are meant for
+//! brokers (KIP-890). They need CLUSTER_ACTION instead, and some clients send them, such as
+//! @platformatic/kafka.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
@@ -18,7 +19,8 @@ use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{AddPartitions, AddPartitionsMode};
 use crate::metadata_cache::is_internal_topic;
 
-pub(super) const API: ApiRow = row!(AddPartitionsToTxnRequest, 0..=5, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(AddPartitionsToTxnRequest, 0..=5, waits, [rights], error_response);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
@@ -48,18 +50,22 @@ async fn handle(
         return error_response(&request, denied.code());
     }
     for transaction in request.transactions {
-        let mode =
-            if transaction.verify_only { AddPartitionsMode::VerifyOnly } else { AddPartitionsMode::ByLeader };
+        let mode = if transaction.verify_only {
+            AddPartitionsMode::VerifyOnly
+        } else {
+            AddPartitionsMode::ByLeader
+        };
         // A leader names only its own partitions, which can include those of __consumer_offsets.
-        let refused =
-            (!context.session.is_broker).then(|| partition_refusals(context, &transaction, |_| true));
+        let refused = (!context.session.is_broker)
+            .then(|| partition_refusals(context, &transaction, |_| true));
         let topic_results = match refused.flatten() {
             Some(refusals) => refusals,
             None => add_partitions(context, &transaction, mode).await,
         };
-        response
-            .results_by_transaction
-            .push(AddPartitionsToTxnResult { transactional_id: transaction.transactional_id, topic_results });
+        response.results_by_transaction.push(AddPartitionsToTxnResult {
+            transactional_id: transaction.transactional_id,
+            topic_results,
+        });
     }
     response
 }
@@ -70,13 +76,14 @@ fn refusals(
     transaction: &AddPartitionsToTxnTransaction,
     rights: &Rights,
 ) -> Option<Vec<AddPartitionsToTxnTopicResult>> {
-    if let Err(denied) =
-        rights.authorize(AclOperation::Write, Resource::TransactionalId(&transaction.transactional_id))
+    if let Err(denied) = rights
+        .authorize(AclOperation::Write, Resource::TransactionalId(&transaction.transactional_id))
     {
         return Some(results(&transaction.topics, |_, _| denied.code()));
     }
     partition_refusals(context, transaction, |topic| {
-        !is_internal_topic(topic) && rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_ok()
+        !is_internal_topic(topic)
+            && rights.authorize(AclOperation::Write, Resource::Topic(topic)).is_ok()
     })
 }
 
@@ -110,11 +117,17 @@ async fn add_partitions(
     let sender = ProducerInstance::new(transaction.producer_id, transaction.producer_epoch);
     let mut add = AddPartitions { sender, partitions: [].into(), mode };
     for topic in &transaction.topics {
-        add.partitions
-            .extend(topic.partitions.iter().map(|number| TopicPartition::new(&topic.name, *number)));
+        add.partitions.extend(
+            topic.partitions.iter().map(|number| TopicPartition::new(&topic.name, *number)),
+        );
     }
-    let response =
-        context.broker.transactions.add_partitions(&transaction.transactional_id, add).await.receive().await;
+    let response = context
+        .broker
+        .transactions
+        .add_partitions(&transaction.transactional_id, add)
+        .await
+        .receive()
+        .await;
     results(&transaction.topics, |topic, partition| match &response {
         Ok(missing) if missing.contains(&TopicPartition::new(topic, partition)) => {
             ErrorCode::TRANSACTION_ABORTABLE
@@ -130,15 +143,20 @@ fn results(
 ) -> Vec<AddPartitionsToTxnTopicResult> {
     each(topics, |topic| AddPartitionsToTxnTopicResult {
         name: topic.name.clone(),
-        results_by_partition: each(&topic.partitions, |&partition_index| AddPartitionsToTxnPartitionResult {
-            partition_index,
-            partition_error_code: error_of(&topic.name, partition_index),
+        results_by_partition: each(&topic.partitions, |&partition_index| {
+            AddPartitionsToTxnPartitionResult {
+                partition_index,
+                partition_error_code: error_of(&topic.name, partition_index),
+            }
         }),
     })
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &AddPartitionsToTxnRequest, error_code: ErrorCode) -> AddPartitionsToTxnResponse {
+fn error_response(
+    request: &AddPartitionsToTxnRequest,
+    error_code: ErrorCode,
+) -> AddPartitionsToTxnResponse {
     let results_by_topic_v3_and_below = results(&request.v3_and_below_topics, |_, _| error_code);
     AddPartitionsToTxnResponse { error_code, results_by_topic_v3_and_below, ..Default::default() }
 }

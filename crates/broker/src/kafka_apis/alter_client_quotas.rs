@@ -1,4 +1,5 @@
-//! AlterClientQuotas (key 49), versions 0 and 1. Any broker handles it. All brokers apply the quotas before the response is sent.
+//! AlterClientQuotas (key 49), versions 0 and 1. Any broker handles it. All brokers apply the
+//! quotas before the response is sent.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,7 +7,8 @@ use std::net::IpAddr;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_client_quotas_request::EntryData;
 use milena_protocol::messages::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, OpData, alter_client_quotas_response as response,
+    AlterClientQuotasRequest, AlterClientQuotasResponse, OpData,
+    alter_client_quotas_response as response,
 };
 
 use super::{ApiRow, RequestContext, each, error_fields, repeated, row};
@@ -16,7 +18,10 @@ use crate::control_plane::controller::ControllerError;
 pub(super) const API: ApiRow =
     row!(AlterClientQuotasRequest, 0..=1, waits, [AlterConfigs on cluster], error_response);
 
-async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+async fn handle(
+    context: &RequestContext,
+    request: AlterClientQuotasRequest,
+) -> AlterClientQuotasResponse {
     let entities = each(&request.entries, parse_entity);
     let repeated_entities = repeated(entities.iter().flatten());
     let check = |(entry, entity): (&EntryData, &Result<ClientQuotaEntity, String>)| {
@@ -49,14 +54,18 @@ async fn handle(context: &RequestContext, request: AlterClientQuotasRequest) -> 
 }
 
 fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
-    let parts = entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.clone()));
+    let parts =
+        entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.clone()));
     // As in Kafka, if an entity has several parts of the same type, the last one wins.
     let mut entity = QuotaEntityType::collect(BTreeMap::from_iter(parts).into_iter())?;
     if entity.is_empty() || entity.values().flatten().any(String::is_empty) {
-        return Err("The entity or one of its names is empty: use a null name for the default.".to_owned());
+        return Err(
+            "The entity or one of its names is empty: use a null name for the default.".to_owned()
+        );
     }
     if let Some(Some(name)) = entity.get_mut(&QuotaEntityType::Ip) {
-        let address: IpAddr = name.parse().map_err(|_| format!("`{name:.200}` is not an IP address."))?;
+        let address: IpAddr =
+            name.parse().map_err(|_| format!("`{name:.200}` is not an IP address."))?;
         *name = address.to_canonical().to_string();
     }
     Ok(entity)
@@ -64,10 +73,15 @@ fn parse_entity(entry: &EntryData) -> Result<ClientQuotaEntity, String> {
 
 fn check_op(OpData { key, value, .. }: &OpData, entity: &ClientQuotaEntity) -> Result<(), String> {
     let is_ip = entity.contains_key(&QuotaEntityType::Ip);
-    let known = QuotaType::ALL.into_iter().filter(|quota| (*quota == QuotaType::ConnectionCreation) == is_ip);
+    let known = QuotaType::ALL
+        .into_iter()
+        .filter(|quota| (*quota == QuotaType::ConnectionCreation) == is_ip);
     let Some(quota) = known.clone().find(|quota| quota.key() == key) else {
         let known: Vec<_> = known.map(QuotaType::key).collect();
-        return Err(format!("Invalid quota key `{key:.200}` for this entity: use {}.", known.join(", ")));
+        return Err(format!(
+            "Invalid quota key `{key:.200}` for this entity: use {}.",
+            known.join(", ")
+        ));
     };
     let allows_fraction = matches!(quota, QuotaType::Request | QuotaType::ControllerMutation);
     let max = if is_ip { i32::MAX.into() } else { i64::MAX };
@@ -75,13 +89,19 @@ fn check_op(OpData { key, value, .. }: &OpData, entity: &ClientQuotaEntity) -> R
     if value.is_finite() && *value > 0.0 && (allows_fraction || is_whole) {
         return Ok(());
     }
-    let number =
-        if allows_fraction { "a number".to_owned() } else { format!("a whole number up to {max} and") };
+    let number = if allows_fraction {
+        "a number".to_owned()
+    } else {
+        format!("a whole number up to {max} and")
+    };
     Err(format!("Quota {key} is {value}, but must be {number} greater than 0."))
 }
 
 /// Creates the response with the same error for all parts of the request.
-fn error_response(request: &AlterClientQuotasRequest, error_code: ErrorCode) -> AlterClientQuotasResponse {
+fn error_response(
+    request: &AlterClientQuotasRequest,
+    error_code: ErrorCode,
+) -> AlterClientQuotasResponse {
     let entries = each(&request.entries, |entry| {
         let entity = each(&entry.entity, |part| response::EntityData {
             entity_type: part.entity_type.clone(),

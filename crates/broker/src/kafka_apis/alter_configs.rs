@@ -1,12 +1,16 @@
 //! AlterConfigs (key 33), versions 0 to 2.
 //!
-//! Sets the settings in the request, and removes all other settings of the resource. That often surprises users, so the log names them.
+//! Sets the settings in the request, and removes all other settings of the resource. That often
+//! surprises users, so the log names them.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_configs_response::AlterConfigsResourceResponse;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::{
-    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest, alter_configs_request,
+    AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
+    alter_configs_request,
 };
 use milena_security::acl::AclOperation;
 
@@ -47,7 +51,9 @@ async fn handle(
         validate_only: request.validate_only,
     };
     let results = incremental_alter_configs::handle(context, incremental, rights).await.responses;
-    for ((resource_response, result), removed) in response.responses.iter_mut().zip(results).zip(removed) {
+    for ((resource_response, result), removed) in
+        response.responses.iter_mut().zip(results).zip(removed)
+    {
         if result.error_code.is_ok() && !request.validate_only && !removed.is_empty() {
             tracing::warn!(resource = ?result.resource_name, ?removed, "AlterConfigs removed the settings that were missing from the request");
         }

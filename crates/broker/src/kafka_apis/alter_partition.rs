@@ -1,8 +1,12 @@
-//! AlterPartition (key 56), versions 2 and 3. Handled by the controller, on the inter-broker listener only.
+//! AlterPartition (key 56), versions 2 and 3. Handled by the controller, on the inter-broker
+//! listener only.
 //!
-//! Not supported: `leader_recovery_state`. A leader from an unclean election has nothing to recover here.
+//! Not supported: `leader_recovery_state`. A leader from an unclean election has nothing to recover
+//! here.
 
-use milena_protocol::messages::alter_partition_request::{PartitionData as Asked, TopicData as AskedTopic};
+use milena_protocol::messages::alter_partition_request::{
+    PartitionData as Asked, TopicData as AskedTopic,
+};
 use milena_protocol::messages::alter_partition_response::{PartitionData, TopicData};
 use milena_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
 use milena_protocol::{ErrorCode, Uuid};
@@ -13,15 +17,19 @@ use crate::control_plane::controller::IsrChange;
 
 pub(super) const API: ApiRow = row!(AlterPartitionRequest, 2..=3, waits, [brokers], error_code);
 
-async fn handle(context: &RequestContext, request: AlterPartitionRequest) -> AlterPartitionResponse {
+async fn handle(
+    context: &RequestContext,
+    request: AlterPartitionRequest,
+) -> AlterPartitionResponse {
     let refused = |error_code| AlterPartitionResponse { error_code, ..Default::default() };
     let requested: Vec<(Uuid, Vec<i32>)> = request.topics.iter().map(partition_numbers).collect();
     let changes = request.topics.into_iter().flat_map(changes).collect();
     let controller = &context.broker.controller;
-    let responses = match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
-        Ok(responses) => responses,
-        Err(error) => return refused(error.code),
-    };
+    let responses =
+        match controller.alter_partition(request.broker_id, request.broker_epoch, changes).await {
+            Ok(responses) => responses,
+            Err(error) => return refused(error.code),
+        };
     let mut responses = responses.into_iter();
     let topics = requested.into_iter().map(|(topic_id, partition_numbers)| TopicData {
         topic_id,
@@ -39,8 +47,10 @@ fn changes(topic: AskedTopic) -> impl Iterator<Item = IsrChange> {
     topic.partitions.into_iter().map(move |requested: Asked| {
         // Version 2 has no broker epochs.
         let without = requested.new_isr.into_iter().map(|id| (id, -1));
-        let with =
-            requested.new_isr_with_epochs.into_iter().map(|state| (state.broker_id, state.broker_epoch));
+        let with = requested
+            .new_isr_with_epochs
+            .into_iter()
+            .map(|state| (state.broker_id, state.broker_epoch));
         IsrChange {
             topic_id,
             partition: requested.partition_index,

@@ -1,12 +1,15 @@
 //! AlterPartitionReassignments (key 45), versions 0 and 1. Handled by the controller.
 //!
-//! The response is sent when the reassignment has started, not when it is complete. `timeout_ms` is ignored.
+//! The response is sent when the reassignment has started, not when it is complete. `timeout_ms` is
+//! ignored.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use milena_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
+use milena_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+};
 
 use super::{ApiRow, RequestContext, each, row};
 use crate::control_plane::controller::ControllerError;
@@ -21,20 +24,25 @@ async fn handle(
     if request.topics.is_empty() {
         return AlterPartitionReassignmentsResponse::default();
     }
-    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
+    if let Some(response) =
+        context.forward_in_time(&request, request.timeout_ms, error_response).await
+    {
         return response;
     }
     let keeps_factor = !request.allow_replication_factor_change;
     let requested: Vec<(String, Vec<i32>)> = request
         .topics
         .iter()
-        .map(|topic| (topic.name.clone(), topic.partitions.iter().map(|p| p.partition_index).collect()))
+        .map(|topic| {
+            (topic.name.clone(), topic.partitions.iter().map(|p| p.partition_index).collect())
+        })
         .collect();
     let wanted = request.topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic.partitions.into_iter().map(move |p| (name.clone(), p.partition_index, p.replicas))
     });
-    let outcomes = context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
+    let outcomes =
+        context.broker.controller.alter_reassignments(wanted.collect(), keeps_factor).await;
     let mut outcomes = match outcomes {
         Ok(outcomes) => outcomes.into_iter(),
         Err(error) => {

@@ -1,4 +1,5 @@
-//! AlterReplicaLogDirs (key 34), versions 1 and 2. A broker has one log directory, so no replica ever moves.
+//! AlterReplicaLogDirs (key 34), versions 1 and 2. A broker has one log directory, so no replica
+//! ever moves.
 
 use std::path::Path;
 
@@ -13,7 +14,10 @@ use super::{ApiRow, RequestContext, each, row};
 pub(super) const API: ApiRow =
     row!(AlterReplicaLogDirsRequest, 1..=2, inline, [Alter on cluster], error_response);
 
-fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+fn handle(
+    context: &RequestContext,
+    request: AlterReplicaLogDirsRequest,
+) -> AlterReplicaLogDirsResponse {
     let replicas = &context.broker.replica_manager;
     respond(&request, |path, topic, partition| match replicas.partition(topic, partition) {
         _ if Path::new(path) != replicas.logs().dir() => ErrorCode::LOG_DIR_NOT_FOUND,
@@ -25,7 +29,10 @@ fn handle(context: &RequestContext, request: AlterReplicaLogDirsRequest) -> Alte
 }
 
 /// Creates the response with the same error for all parts of the request.
-fn error_response(request: &AlterReplicaLogDirsRequest, code: ErrorCode) -> AlterReplicaLogDirsResponse {
+fn error_response(
+    request: &AlterReplicaLogDirsRequest,
+    code: ErrorCode,
+) -> AlterReplicaLogDirsResponse {
     respond(request, |_, _, _| code)
 }
 
@@ -36,9 +43,11 @@ fn respond(
     let results = request.dirs.iter().flat_map(|dir| {
         each(&dir.topics, |topic| AlterReplicaLogDirTopicResult {
             topic_name: topic.name.clone(),
-            partitions: each(&topic.partitions, |&partition_index| AlterReplicaLogDirPartitionResult {
-                partition_index,
-                error_code: code_of(&dir.path, &topic.name, partition_index),
+            partitions: each(&topic.partitions, |&partition_index| {
+                AlterReplicaLogDirPartitionResult {
+                    partition_index,
+                    error_code: code_of(&dir.path, &topic.name, partition_index),
+                }
             }),
         })
     });

@@ -1,14 +1,15 @@
 //! AlterUserScramCredentials (key 51), version 0 (KIP-554).
 //!
-//! Each user succeeds or fails alone. A change applies on all brokers from the next login. Open connections stay open.
+//! Each user succeeds or fails alone. A change applies on all brokers from the next login. Open
+//! connections stay open.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
-    ScramCredentialUpsertion,
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    AlterUserScramCredentialsResult, ScramCredentialUpsertion,
 };
 use milena_security::hash::Hash;
 use milena_security::sasl::scram::{MECHANISM_CODES, ScramKeys};
@@ -21,7 +22,8 @@ pub(super) const API: ApiRow =
     row!(AlterUserScramCredentialsRequest, 0..=0, waits, [Alter on cluster], error_response);
 
 const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
-/// The allowed sizes of a salt. They are limited because the salt is sent to clients that have not logged in.
+/// The allowed sizes of a salt. They are limited because the salt is sent to clients that have not
+/// logged in.
 const SALT_BYTES: RangeInclusive<usize> = 1..=1_024;
 
 type UserResult<T> = Result<T, (ErrorCode, &'static str)>;
@@ -36,7 +38,8 @@ async fn handle(
         .deletions
         .iter()
         .map(|deletion| (&deletion.name, hash_of(deletion.mechanism).map(|hash| (hash, None))));
-    let upsertions = request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
+    let upsertions =
+        request.upsertions.iter().map(|upsertion| (&upsertion.name, to_change(upsertion)));
     let mut changes = BTreeMap::new();
     for (user, change) in deletions.chain(upsertions) {
         let duplicate = Err((
@@ -64,7 +67,8 @@ async fn handle(
 }
 
 fn hash_of(mechanism: i8) -> UserResult<Hash> {
-    let hash = MECHANISM_CODES.into_iter().find_map(|(code, hash)| (code == mechanism).then_some(hash));
+    let hash =
+        MECHANISM_CODES.into_iter().find_map(|(code, hash)| (code == mechanism).then_some(hash));
     hash.ok_or((
         ErrorCode::UNSUPPORTED_SASL_MECHANISM,
         "Unknown SCRAM mechanism: use SCRAM-SHA-256 or SCRAM-SHA-512.",
@@ -74,7 +78,8 @@ fn hash_of(mechanism: i8) -> UserResult<Hash> {
 fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChange> {
     let unacceptable = |message| Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     let hash = hash_of(upsertion.mechanism)?;
-    let Some(iterations) = upsertion.iterations.try_into().ok().filter(|count| ITERATIONS.contains(count))
+    let Some(iterations) =
+        upsertion.iterations.try_into().ok().filter(|count| ITERATIONS.contains(count))
     else {
         return unacceptable("The iterations must be from 4096 to 16384.");
     };
@@ -89,12 +94,19 @@ fn to_change(upsertion: &ScramCredentialUpsertion) -> UserResult<CredentialChang
     Ok((hash, Some(ScramCredential::new(keys, &upsertion.salt, iterations))))
 }
 
-fn apply(settings: &mut DynamicSettings, user: &str, (hash, credential): CredentialChange) -> UserResult<()> {
+fn apply(
+    settings: &mut DynamicSettings,
+    user: &str,
+    (hash, credential): CredentialChange,
+) -> UserResult<()> {
     if user.is_empty() {
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, "The user name must not be empty."));
     }
     if credential.is_none() && settings.credential(user, hash).is_none() {
-        return Err((ErrorCode::RESOURCE_NOT_FOUND, "The user has no credential for this mechanism."));
+        return Err((
+            ErrorCode::RESOURCE_NOT_FOUND,
+            "The user has no credential for this mechanism.",
+        ));
     }
     settings.set_credential(user, hash, credential.as_ref());
     Ok(())
@@ -113,7 +125,8 @@ fn refuse_all(
     error_code: ErrorCode,
     message: Option<&str>,
 ) -> AlterUserScramCredentialsResponse {
-    let mut users: BTreeSet<_> = request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
+    let mut users: BTreeSet<_> =
+        request.deletions.iter().map(|deletion| deletion.name.clone()).collect();
     users.extend(request.upsertions.iter().map(|upsertion| upsertion.name.clone()));
     let result = |user| AlterUserScramCredentialsResult {
         user,

@@ -25,7 +25,8 @@ pub(super) struct ApiRow {
     pub(super) is_for_brokers: bool,
     /// Decodes the request's body, checks its permissions, and starts to handle it.
     pub(super) serve: fn(RequestContext, Decoder) -> ActiveRequest,
-    /// Creates the error response to any request of the API, without handling the request (Kafka: `AbstractRequest.getErrorResponse`).
+    /// Creates the error response to any request of the API, without handling the request (Kafka:
+    /// `AbstractRequest.getErrorResponse`).
     pub(super) error_response: ErrorResponse,
 }
 
@@ -42,22 +43,26 @@ pub(super) fn reply_blocking(context: RequestContext, handle: BlockingHandler) -
     Box::pin(async move {
         let quota = context.quota(QuotaType::Request);
         let response =
-            blocking(move || ClientQuota::record_time(quota.as_ref(), move || handle(&context))).await;
+            blocking(move || ClientQuota::record_time(quota.as_ref(), move || handle(&context)))
+                .await;
         response.map_err(|_| CloseReason("the broker is stopping".to_owned()))?.map(Reply::from)
     })
 }
 
-/// Creates an [`ApiRow`] for the function `handle(context, request)` of the same file. The arguments are:
+/// Creates an [`ApiRow`] for the function `handle(context, request)` of the same file. The
+/// arguments are:
 ///
 /// - the type of the request;
 /// - the supported versions;
-/// - how `handle` runs: `inline` on the connection's thread; `blocking` on a blocking thread, for functions that may wait for the disk;
-///   `waits` for an `async fn`; `replies` for an `async fn` that takes the context by value and returns the [`Reply`];
-/// - who may send the request: `[anyone]`; `[brokers]` of this cluster; clients with a permission for the whole request, such as
-///   `[Alter on cluster]` or `[Read on group]`; or `[rights]` if each part of the request needs its own check. `handle` then gets the
-///   client's `Rights` as its last argument, and does not compile unless it uses them. `[Read on group, rights]` does both;
-/// - a function from a request and an error code to the error response, or `error_code` if the response has one field for the whole
-///   request.
+/// - how `handle` runs: `inline` on the connection's thread; `blocking` on a blocking thread, for
+///   functions that may wait for the disk; `waits` for an `async fn`; `replies` for an `async fn`
+///   that takes the context by value and returns the [`Reply`];
+/// - who may send the request: `[anyone]`; `[brokers]` of this cluster; clients with a permission
+///   for the whole request, such as `[Alter on cluster]` or `[Read on group]`; or `[rights]` if
+///   each part of the request needs its own check. `handle` then gets the client's `Rights` as its
+///   last argument, and does not compile unless it uses them. `[Read on group, rights]` does both;
+/// - a function from a request and an error code to the error response, or `error_code` if the
+///   response has one field for the whole request.
 macro_rules! row {
     ($request:ident, $versions:expr, $run:ident, $access:tt, error_code) => {{
         type Response = <$request as milena_protocol::Request>::Response;

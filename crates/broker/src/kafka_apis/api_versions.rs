@@ -1,8 +1,10 @@
 //! ApiVersions (key 18), versions 0 to 5.
 //!
-//! The response lists all supported APIs with their versions. Produce is listed from version 0, as in Kafka 4, because librdkafka would
-//! assume a broker without idempotence otherwise (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, as in
-//! Kafka. Clients do not see the APIs between brokers. The levels of features (KIP-584) are fixed when the broker starts.
+//! The response lists all supported APIs with their versions. Produce is listed from version 0, as
+//! in Kafka 4, because librdkafka would assume a broker without idempotence otherwise
+//! (KAFKA-18659). A request with version 0 to 2 of Produce closes the connection, as in Kafka.
+//! Clients do not see the APIs between brokers. The levels of features (KIP-584) are fixed when the
+//! broker starts.
 
 use milena_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
@@ -19,7 +21,8 @@ pub(super) const API: ApiRow = row!(ApiVersionsRequest, 0..=5, inline, [anyone],
 /// `ApiKeys.PRODUCE_API_VERSIONS_RESPONSE_MIN_VERSION`.
 const ANNOUNCED_PRODUCE_MIN: i16 = 0;
 
-/// The level 4.4-IV2. No record of this broker depends on it, but tools derive the Kafka version from it.
+/// The level 4.4-IV2. No record of this broker depends on it, but tools derive the Kafka version
+/// from it.
 const METADATA_VERSION: i16 = 33;
 
 /// The node id of a client that does not expect a certain broker.
@@ -32,7 +35,8 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
         check_identity(context, &request)
     };
     if error.is_ok() && context.broker.config.is_for_clients(&context.session.listener) {
-        let library = format!("{} {}", request.client_software_name, request.client_software_version);
+        let library =
+            format!("{} {}", request.client_software_name, request.client_software_version);
         context.client_activity(library.trim());
     }
     if !error.is_ok() {
@@ -40,7 +44,10 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
     }
     if context.version() >= 3 {
         let (name, version) = (request.client_software_name, request.client_software_version);
-        context.session.software.get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
+        context
+            .session
+            .software
+            .get_or_init(|| (format!("{name:.100}"), format!("{version:.100}")));
     }
     let config = &context.broker.config;
     let features = features(&context.broker);
@@ -55,9 +62,11 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
         api_keys.retain(|_| rows.next().is_some_and(|row| !row.is_for_brokers));
     }
     if config.telemetry_receiver.is_none() {
-        // Hide the telemetry APIs if the broker has no receiver for metrics. Otherwise every Java client would ask for a subscription.
+        // Hide the telemetry APIs if the broker has no receiver for metrics. Otherwise every Java
+        // client would ask for a subscription.
         api_keys.retain(|api| {
-            ![ApiKey::GetTelemetrySubscriptions as i16, ApiKey::PushTelemetry as i16].contains(&api.api_key)
+            ![ApiKey::GetTelemetrySubscriptions as i16, ApiKey::PushTelemetry as i16]
+                .contains(&api.api_key)
         });
     }
     ApiVersionsResponse {
@@ -77,7 +86,8 @@ fn handle(context: &RequestContext, request: ApiVersionsRequest) -> ApiVersionsR
     }
 }
 
-/// The enabled features with their levels. Level 1 of group.version is the consumer protocol (KIP-848).
+/// The enabled features with their levels. Level 1 of group.version is the consumer protocol
+/// (KIP-848).
 pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
     let all = [
         ("group.version", 1),
@@ -88,8 +98,8 @@ pub(super) fn features(broker: &BrokerContext) -> Vec<(&'static str, i16)> {
     all.into_iter().filter(|(_, level)| *level > 0).collect()
 }
 
-/// The response to an unsupported version of ApiVersions itself. It has version 0, which all clients can decode, and lists the supported
-/// versions.
+/// The response to an unsupported version of ApiVersions itself. It has version 0, which all
+/// clients can decode, and lists the supported versions.
 pub(super) fn unsupported(context: &RequestContext) -> Result<Reply, CloseReason> {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
@@ -104,8 +114,8 @@ fn listed(api: ApiKey, versions: VersionRange) -> ApiVersion {
     ApiVersion { api_key: api as i16, min_version, max_version: versions.max }
 }
 
-/// Whether the client's software name and version are valid: letters, digits, dots and hyphens, with a letter or digit at both ends
-/// (KIP-511).
+/// Whether the client's software name and version are valid: letters, digits, dots and hyphens,
+/// with a letter or digit at both ends (KIP-511).
 fn has_valid_software_name(request: &ApiVersionsRequest) -> bool {
     let valid = |text: &str| {
         let ends = text.starts_with(|c: char| c.is_ascii_alphanumeric())
@@ -115,8 +125,8 @@ fn has_valid_software_name(request: &ApiVersionsRequest) -> bool {
     valid(&request.client_software_name) && valid(&request.client_software_version)
 }
 
-/// Checks that the client is connected to the cluster and broker that it expects (KIP-1242). As in Kafka 4.4, a request with only one of
-/// both fields is invalid.
+/// Checks that the client is connected to the cluster and broker that it expects (KIP-1242). As in
+/// Kafka 4.4, a request with only one of both fields is invalid.
 fn check_identity(context: &RequestContext, request: &ApiVersionsRequest) -> ErrorCode {
     match (request.cluster_id.as_deref(), request.node_id) {
         (None, ANY_NODE) => ErrorCode::NONE,

@@ -12,8 +12,9 @@ use milena_storage::LogConfig;
 use super::{RequestContext, each};
 use crate::authorizer::{Resource, Rights};
 use crate::configs::{
-    BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS, SettingResource,
-    SettingScope, SettingValues, UpdateMode, is_secret_setting, warn_of_ignored_settings,
+    BOUNDED_SHARE_SETTINGS, BrokerConfig, ConfigSnapshot, GroupSetting, LOG_LEVELS,
+    SettingResource, SettingScope, SettingValues, UpdateMode, is_secret_setting,
+    warn_of_ignored_settings,
 };
 use crate::control_plane::controller::{ControllerError, refuse};
 use crate::node::BrokerContext;
@@ -70,9 +71,14 @@ impl<'a> ConfigHelper<'a> {
     pub(super) fn named(&self, resource: &SettingResource) -> Vec<Entry> {
         let own = self.snapshot.settings.of(resource);
         let SettingResource::Group(_) = resource else {
-            return overridden(own_defaults(SettingScope::ClientMetrics), own, DYNAMIC_CLIENT_METRICS);
+            return overridden(
+                own_defaults(SettingScope::ClientMetrics),
+                own,
+                DYNAMIC_CLIENT_METRICS,
+            );
         };
-        let names = GroupSetting::all().iter().map(|setting| setting.name).chain(BOUNDED_SHARE_SETTINGS);
+        let names =
+            GroupSetting::all().iter().map(|setting| setting.name).chain(BOUNDED_SHARE_SETTINGS);
         let inherited = names.map(|name| Entry {
             config_type: type_code(ConfigType::Int),
             ..self.inherit(name, &format!("group.{name}"))
@@ -89,7 +95,8 @@ impl<'a> ConfigHelper<'a> {
         })
     }
 
-    /// The settings that this broker uses, and all others that were set. With `None`: the dynamic defaults of all brokers.
+    /// The settings that this broker uses, and all others that were set. With `None`: the dynamic
+    /// defaults of all brokers.
     pub(super) fn broker(&self, id: Option<i32>) -> Vec<Entry> {
         let dynamic = [id, None]
             .into_iter()
@@ -97,7 +104,10 @@ impl<'a> ConfigHelper<'a> {
         let mut names: BTreeSet<&str> = dynamic.map(String::as_str).collect();
         if id.is_some() {
             names.extend(
-                self.of_listeners.keys().map(String::as_str).chain(self.broker.config.listed_names()),
+                self.of_listeners
+                    .keys()
+                    .map(String::as_str)
+                    .chain(self.broker.config.listed_names()),
             );
         }
         names.into_iter().map(|name| self.broker_setting(id, name)).collect()
@@ -111,10 +121,11 @@ impl<'a> ConfigHelper<'a> {
         }
     }
 
-    /// The replication factors of internal topics are those that would take effect. From a factor of 3 on a single broker, a tool that knows
-    /// Kafka would conclude that no group can work.
+    /// The replication factors of internal topics are those that would take effect. From a factor
+    /// of 3 on a single broker, a tool that knows Kafka would conclude that no group can work.
     fn static_value(&self, name: &str) -> Option<String> {
-        let value = self.of_listeners.get(name).cloned().or_else(|| self.broker.config.get(name))?;
+        let value =
+            self.of_listeners.get(name).cloned().or_else(|| self.broker.config.get(name))?;
         if INTERNAL_REPLICATION_FACTORS.contains(&name) {
             return Some(internal_replication_factor(self.broker, value.parse().ok()?).to_string());
         }
@@ -122,7 +133,8 @@ impl<'a> ConfigHelper<'a> {
     }
 
     fn broker_setting(&self, id: Option<i32>, name: &str) -> Entry {
-        let own = DEFAULTS.describe(name).map(|(row, default)| (default.config_type, row.summary()));
+        let own =
+            DEFAULTS.describe(name).map(|(row, default)| (default.config_type, row.summary()));
         let (config_type, doc) = own
             .or_else(|| {
                 SettingScope::Broker
@@ -132,8 +144,10 @@ impl<'a> ConfigHelper<'a> {
             })
             .unwrap_or((ConfigType::String, String::new()));
         let mode = UpdateMode::of(name);
-        let mut entry =
-            Entry { read_only: mode == UpdateMode::ReadOnly, ..without_value(name, config_type, doc) };
+        let mut entry = Entry {
+            read_only: mode == UpdateMode::ReadOnly,
+            ..without_value(name, config_type, doc)
+        };
         // An unknown setting may be the password of a plug-in, so hide its value.
         if mode == UpdateMode::Unknown || is_secret_setting(name) {
             (entry.is_sensitive, entry.config_type) = (true, PASSWORD);
@@ -142,7 +156,11 @@ impl<'a> ConfigHelper<'a> {
         if id.is_some() {
             let (default, at_start) = (DEFAULTS.get(name), self.static_value(name));
             set_value(&mut entry, default.as_deref(), DEFAULT);
-            set_value(&mut entry, at_start.as_deref().filter(|_| at_start != default), STATIC_BROKER);
+            set_value(
+                &mut entry,
+                at_start.as_deref().filter(|_| at_start != default),
+                STATIC_BROKER,
+            );
         }
         set_value(&mut entry, dynamic(None), DYNAMIC_DEFAULT_BROKER);
         set_value(&mut entry, id.and_then(|_| dynamic(id)), DYNAMIC_BROKER);
@@ -153,7 +171,10 @@ impl<'a> ConfigHelper<'a> {
 fn listener_settings(broker: &BrokerContext) -> SettingValues {
     let config = &broker.config;
     let lists = [
-        ("listeners", each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind))),
+        (
+            "listeners",
+            each(&config.listeners, |listener| format!("{}://{}", listener.name, listener.bind)),
+        ),
         (
             "advertised.listeners",
             each(&broker.info.endpoints, |at| {
@@ -169,7 +190,11 @@ fn listener_settings(broker: &BrokerContext) -> SettingValues {
         (
             "inter.broker.listener.name",
             vec![
-                config.declared_listeners.inter_broker().unwrap_or(config.inter_broker_listener()).to_owned(),
+                config
+                    .declared_listeners
+                    .inter_broker()
+                    .unwrap_or(config.inter_broker_listener())
+                    .to_owned(),
             ],
         ),
         ("log.dirs", vec![broker.replica_manager.logs().dir().display().to_string()]),
@@ -201,9 +226,10 @@ fn set_value(entry: &mut Entry, value: Option<&str>, source: i8) {
         value.to_owned()
     };
     (entry.value, entry.config_source) = ((!entry.is_sensitive).then_some(value), source);
-    entry
-        .synonyms
-        .insert(0, DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source });
+    entry.synonyms.insert(
+        0,
+        DescribeConfigsSynonym { name: entry.name.clone(), value: entry.value.clone(), source },
+    );
 }
 
 fn own_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
@@ -213,7 +239,11 @@ fn own_defaults(scope: SettingScope) -> impl Iterator<Item = Entry> {
     })
 }
 
-fn overridden(defaults: impl Iterator<Item = Entry>, own: &SettingValues, source: i8) -> Vec<Entry> {
+fn overridden(
+    defaults: impl Iterator<Item = Entry>,
+    own: &SettingValues,
+    source: i8,
+) -> Vec<Entry> {
     let entries = defaults.map(|mut entry| {
         let value = own.get(&entry.name);
         set_value(&mut entry, value.map(String::as_str), source);

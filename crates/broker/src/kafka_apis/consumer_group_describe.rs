@@ -12,7 +12,8 @@ use crate::authorizer::{Resource, Rights};
 use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const API: ApiRow = row!(ConsumerGroupDescribeRequest, 0..=1, replies, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(ConsumerGroupDescribeRequest, 0..=1, replies, [rights], error_response);
 
 async fn handle(
     context: RequestContext,
@@ -31,13 +32,15 @@ async fn handle(
     Ok(context.reply_later(async move {
         let mut groups = Vec::with_capacity(responses.len());
         for (group_id, response) in responses {
-            let mut group = response.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
-            if topics_of(&group)
-                .any(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err())
-            {
+            let mut group =
+                response.receive().await.unwrap_or_else(|code| failed_group(group_id, code));
+            if topics_of(&group).any(|name| {
+                rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err()
+            }) {
                 group = failed_group(group.group_id, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
-                group.error_message =
-                    Some(format!("{principal} lacks the DESCRIBE permission on a topic of the group."));
+                group.error_message = Some(format!(
+                    "{principal} lacks the DESCRIBE permission on a topic of the group."
+                ));
             }
             let is_requested = request.include_authorized_operations && group.error_code.is_ok();
             group.authorized_operations =
@@ -51,8 +54,11 @@ async fn handle(
 /// Returns the names of all topics that a description reveals.
 fn topics_of(group: &DescribedGroup) -> impl Iterator<Item = &String> {
     group.members.iter().flat_map(|member| {
-        let assigned =
-            member.assignment.topic_partitions.iter().chain(&member.target_assignment.topic_partitions);
+        let assigned = member
+            .assignment
+            .topic_partitions
+            .iter()
+            .chain(&member.target_assignment.topic_partitions);
         assigned.map(|topic| &topic.topic_name).chain(&member.subscribed_topic_names)
     })
 }
@@ -62,7 +68,10 @@ fn failed_group(group_id: String, error_code: ErrorCode) -> DescribedGroup {
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &ConsumerGroupDescribeRequest, code: ErrorCode) -> ConsumerGroupDescribeResponse {
+fn error_response(
+    request: &ConsumerGroupDescribeRequest,
+    code: ErrorCode,
+) -> ConsumerGroupDescribeResponse {
     let groups = each(&request.group_ids, |group_id| failed_group(group_id.clone(), code));
     ConsumerGroupDescribeResponse { groups, ..Default::default() }
 }

@@ -26,8 +26,8 @@ async fn handle(
     rights: Rights,
 ) -> Result<Reply, CloseReason> {
     let mut topics = request.subscribed_topic_names.iter().flatten();
-    if let Some(denied) =
-        topics.find_map(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).err())
+    if let Some(denied) = topics
+        .find_map(|name| rights.authorize(AclOperation::Describe, Resource::Topic(name)).err())
     {
         let response = ConsumerGroupHeartbeatResponse {
             error_code: denied.code(),
@@ -54,18 +54,23 @@ async fn handle(
         may_describe: Arc::new(move |topic| rights.can_describe_topic(topic)),
     };
     let pending_response = context.broker.groups.consumer_heartbeat(heartbeat).await;
-    Ok(context.reply_later(async move { pending_response.receive().await.unwrap_or_else(coordinator_error) }))
+    Ok(context.reply_later(async move {
+        pending_response.receive().await.unwrap_or_else(coordinator_error)
+    }))
 }
 
 fn coordinator_error(error_code: ErrorCode) -> ConsumerGroupHeartbeatResponse {
     match error_code {
-        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => ConsumerGroupHeartbeatResponse {
-            error_code: ErrorCode::UNKNOWN_SERVER_ERROR,
-            error_message: Some(
-                "The group's records exceed max.message.bytes of __consumer_offsets.".to_owned(),
-            ),
-            ..Default::default()
-        },
+        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
+            ConsumerGroupHeartbeatResponse {
+                error_code: ErrorCode::UNKNOWN_SERVER_ERROR,
+                error_message: Some(
+                    "The group's records exceed max.message.bytes of __consumer_offsets."
+                        .to_owned(),
+                ),
+                ..Default::default()
+            }
+        }
         _ => ConsumerGroupHeartbeatResponse { error_code, ..Default::default() },
     }
 }

@@ -1,7 +1,10 @@
-//! CreateAcls (key 30), versions 1 to 3. Any broker handles it. All brokers apply the ACLs before the response is sent.
+//! CreateAcls (key 30), versions 1 to 3. Any broker handles it. All brokers apply the ACLs before
+//! the response is sent.
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::{AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse};
+use milena_protocol::messages::{
+    AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
+};
 use milena_security::acl::{
     AclBinding, AclOperation, AclPermission, PatternType, ResourcePattern, ResourceType,
 };
@@ -11,10 +14,13 @@ use super::{ApiRow, RequestContext, each, error_fields, row};
 use crate::configs::{DynamicSettings, parse_acl_host};
 use crate::control_plane::controller::{ControllerError, refuse};
 
-pub(super) const API: ApiRow = row!(CreateAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
+pub(super) const API: ApiRow =
+    row!(CreateAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
 
 async fn handle(context: &RequestContext, request: CreateAclsRequest) -> CreateAclsResponse {
-    let acls = each(&request.creations, |creation| check_authorizer(context).and_then(|()| parse(creation)));
+    let acls = each(&request.creations, |creation| {
+        check_authorizer(context).and_then(|()| parse(creation))
+    });
     if let Some(acl) =
         acls.iter().flatten().find(|acl| acl.host != "*" && parse_acl_host(&acl.host).is_none())
     {
@@ -44,11 +50,16 @@ fn parse(creation: &AclCreation) -> Result<AclBinding, ControllerError> {
     } else if name.is_empty() {
         "The resource name is empty: use * for all resources.".to_owned()
     } else if resource_type == ResourceType::Cluster && name != ResourcePattern::CLUSTER_NAME {
-        format!("The only valid name for the CLUSTER resource is {}.", ResourcePattern::CLUSTER_NAME)
+        format!(
+            "The only valid name for the CLUSTER resource is {}.",
+            ResourcePattern::CLUSTER_NAME
+        )
     } else if !principal.contains(':') {
         format!("Invalid principal `{principal:.200}`: use the form User:NAME.")
     } else if host.is_empty() || (host.contains('/') && parse_acl_host(&host).is_none()) {
-        format!("Invalid host `{host:.200}`: use an IP address, a CIDR block such as 10.0.0.0/8, or *.")
+        format!(
+            "Invalid host `{host:.200}`: use an IP address, a CIDR block such as 10.0.0.0/8, or *."
+        )
     } else {
         let pattern = ResourcePattern { resource_type, name, pattern_type };
         return Ok(AclBinding { pattern, principal, host, operation, permission });
@@ -58,6 +69,7 @@ fn parse(creation: &AclCreation) -> Result<AclBinding, ControllerError> {
 
 /// Creates the response with the same error for all parts of the request.
 fn error_response(request: &CreateAclsRequest, error_code: ErrorCode) -> CreateAclsResponse {
-    let results = each(&request.creations, |_| AclCreationResult { error_code, error_message: None });
+    let results =
+        each(&request.creations, |_| AclCreationResult { error_code, error_message: None });
     CreateAclsResponse { results, ..Default::default() }
 }

@@ -2,15 +2,19 @@
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
+    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
+    CreatePartitionsTopicResult,
 };
 use milena_security::acl::AclOperation;
 
-use super::{ApiRow, RequestContext, distinct, each, error_fields, repeated, repeated_topic, row, timeout};
+use super::{
+    ApiRow, RequestContext, distinct, each, error_fields, repeated, repeated_topic, row, timeout,
+};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::{ControllerError, CreatePartitions};
 
-pub(super) const API: ApiRow = row!(CreatePartitionsRequest, 0..=3, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(CreatePartitionsRequest, 0..=3, waits, [rights], error_response);
 
 async fn handle(
     context: &RequestContext,
@@ -23,7 +27,8 @@ async fn handle(
             return Err(repeated_topic(name));
         }
         rights.authorize(AclOperation::Alter, Resource::Topic(name))?;
-        let current = context.broker.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
+        let current =
+            context.broker.metadata_cache.load().topic(name).map(|topic| topic.partitions().len());
         let added = current.and_then(|current| usize::try_from(*count).ok()?.checked_sub(current));
         context.record_mutations(added.filter(|_| !request.validate_only).unwrap_or(0))
     };
@@ -34,7 +39,8 @@ async fn handle(
             error => rejected.push(to_response(topic.name, &error)),
         }
     }
-    let mut results = create(context, CreatePartitionsRequest { topics: accepted, ..request }).await;
+    let mut results =
+        create(context, CreatePartitionsRequest { topics: accepted, ..request }).await;
     results.extend(rejected);
     CreatePartitionsResponse { results, ..Default::default() }
 }
@@ -43,12 +49,16 @@ async fn create(
     context: &RequestContext,
     request: CreatePartitionsRequest,
 ) -> Vec<CreatePartitionsTopicResult> {
-    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
+    if let Some(response) =
+        context.forward_in_time(&request, request.timeout_ms, error_response).await
+    {
         return response.results;
     }
     let names = each(&request.topics, |topic| topic.name.clone());
-    let (topics, wait) = (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
-    let results = context.broker.controller.create_partitions(topics, request.validate_only, wait).await;
+    let (topics, wait) =
+        (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let results =
+        context.broker.controller.create_partitions(topics, request.validate_only, wait).await;
     names.into_iter().zip(&results).map(|(name, result)| to_response(name, result)).collect()
 }
 

@@ -1,10 +1,12 @@
 //! CreateTopics (key 19), versions 2 to 7. Handled by the controller.
 //!
-//! Before the response is sent, each partition has a leader, and all live brokers have the topic in their metadata caches.
+//! Before the response is sent, each partition has a leader, and all live brokers have the topic in
+//! their metadata caches.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
+    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
+    CreateTopicsResponse,
 };
 use milena_security::acl::AclOperation;
 
@@ -27,7 +29,11 @@ async fn handle(
             return Err(repeated_topic(&topic.name));
         }
         rights.authorize_creation(&topic.name)?;
-        context.record_mutations(if request.validate_only { 0 } else { new_partitions(context, topic) })
+        context.record_mutations(if request.validate_only {
+            0
+        } else {
+            new_partitions(context, topic)
+        })
     };
     let (mut accepted, mut rejected) = (Vec::new(), Vec::new());
     for topic in distinct(request.topics.clone(), |topic| topic.name.clone()) {
@@ -41,20 +47,32 @@ async fn handle(
     CreateTopicsResponse { topics: visible.chain(rejected).collect(), ..Default::default() }
 }
 
-async fn create(context: &RequestContext, request: CreateTopicsRequest) -> Vec<CreatableTopicResult> {
-    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
+async fn create(
+    context: &RequestContext,
+    request: CreateTopicsRequest,
+) -> Vec<CreatableTopicResult> {
+    if let Some(response) =
+        context.forward_in_time(&request, request.timeout_ms, error_response).await
+    {
         return response.topics;
     }
     let names = each(&request.topics, |topic| topic.name.clone());
-    let (topics, wait) = (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
-    let results = context.broker.controller.create_topics(topics, request.validate_only, wait).await;
+    let (topics, wait) =
+        (request.topics.into_iter().map(wanted).collect(), timeout(request.timeout_ms));
+    let results =
+        context.broker.controller.create_topics(topics, request.validate_only, wait).await;
     let helper = ConfigHelper::new(&context.broker);
-    names.into_iter().zip(results).map(|(name, result)| to_response(&helper, name, result)).collect()
+    names
+        .into_iter()
+        .zip(results)
+        .map(|(name, result)| to_response(&helper, name, result))
+        .collect()
 }
 
 /// Removes the settings of a new topic, unless the client may describe them.
 fn hide_settings(rights: &Rights, topic: CreatableTopicResult) -> CreatableTopicResult {
-    if !topic.error_code.is_ok() || rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&topic.name))
+    if !topic.error_code.is_ok()
+        || rights.allows(AclOperation::DescribeConfigs, Resource::Topic(&topic.name))
     {
         return topic;
     }
@@ -82,7 +100,11 @@ fn wanted(topic: CreatableTopic) -> CreateTopic {
         id: random_uuid(),
         num_partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
-        assignments: topic.assignments.into_iter().map(|a| (a.partition_index, a.broker_ids)).collect(),
+        assignments: topic
+            .assignments
+            .into_iter()
+            .map(|a| (a.partition_index, a.broker_ids))
+            .collect(),
         configs: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
     }
 }

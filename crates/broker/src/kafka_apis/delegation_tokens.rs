@@ -1,6 +1,8 @@
-//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), in all versions.
+//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken
+//! (keys 38 to 41), in all versions.
 //!
-//! This broker has no delegation tokens. It answers like a Kafka without `delegation.token.secret.key`.
+//! This broker has no delegation tokens. It answers like a Kafka without
+//! `delegation.token.secret.key`.
 
 use milena_protocol::messages::{
     CreateDelegationTokenRequest, CreateDelegationTokenResponse, DescribeDelegationTokenRequest,
@@ -12,10 +14,14 @@ use milena_protocol::{ErrorCode, Request};
 use super::{ApiRow, RequestContext, row};
 use crate::principal::Principal;
 
-pub(super) const CREATE: ApiRow = row!(CreateDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
-pub(super) const RENEW: ApiRow = row!(RenewDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
-pub(super) const EXPIRE: ApiRow = row!(ExpireDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
-pub(super) const DESCRIBE: ApiRow = row!(DescribeDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const CREATE: ApiRow =
+    row!(CreateDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const RENEW: ApiRow =
+    row!(RenewDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const EXPIRE: ApiRow =
+    row!(ExpireDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
+pub(super) const DESCRIBE: ApiRow =
+    row!(DescribeDelegationTokenRequest, 1..=3, inline, [anyone], error_code);
 
 fn handle<R: Request<Response: TokenResponse>>(context: &RequestContext, _: R) -> R::Response {
     TokenResponse::refusal(if context.session.principal == Principal::anonymous() {

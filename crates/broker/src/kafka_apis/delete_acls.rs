@@ -1,6 +1,8 @@
-//! DeleteAcls (key 31), versions 1 to 3. Any broker handles it. The response is sent after all brokers have removed the ACLs.
+//! DeleteAcls (key 31), versions 1 to 3. Any broker handles it. The response is sent after all
+//! brokers have removed the ACLs.
 //!
-//! An ACL that several filters match is listed for the first one, so that the response is never larger than all ACLs.
+//! An ACL that several filters match is listed for the first one, so that the response is never
+//! larger than all ACLs.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
@@ -11,7 +13,8 @@ use milena_security::acl::AclBinding;
 use super::acls::parse_filter;
 use super::{ApiRow, RequestContext, each, error_fields, row};
 
-pub(super) const API: ApiRow = row!(DeleteAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
+pub(super) const API: ApiRow =
+    row!(DeleteAclsRequest, 1..=3, waits, [Alter on cluster], error_response);
 
 async fn handle(context: &RequestContext, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let configs = context.broker.configs.load();

@@ -1,10 +1,11 @@
 //! DeleteRecords (key 21), versions 0 to 2. Handled by the leader of each partition.
 //!
-//! - The response waits until all live replicas have the new log start offset, at most `timeout_ms`. Other requests of the connection do
-//!   not wait for it.
-//! - The new log start offset is on disk before the response; in Kafka, the next checkpoint writes it. The next retention check deletes the
-//!   segments before it.
-//! - Rejected, as in Kafka: internal topics (INVALID_TOPIC_EXCEPTION), and topics with `cleanup.policy=compact` only (POLICY_VIOLATION).
+//! - The response waits until all live replicas have the new log start offset, at most
+//!   `timeout_ms`. Other requests of the connection do not wait for it.
+//! - The new log start offset is on disk before the response; in Kafka, the next checkpoint writes
+//!   it. The next retention check deletes the segments before it.
+//! - Rejected, as in Kafka: internal topics (INVALID_TOPIC_EXCEPTION), and topics with
+//!   `cleanup.policy=compact` only (POLICY_VIOLATION).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,8 +49,8 @@ async fn handle(
     })))
 }
 
-/// A partition that waits for the new log start offset of its followers, with the position of its result in the response (Kafka:
-/// `DelayedDeleteRecords`).
+/// A partition that waits for the new log start offset of its followers, with the position of its
+/// result in the response (Kafka: `DelayedDeleteRecords`).
 struct DelayedDeleteRecords {
     topic: usize,
     partition_result: usize,
@@ -66,8 +67,9 @@ fn delete_here(
     let mut waiting = Vec::new();
     let mut topics = Vec::new();
     for (number, topic) in request.topics.into_iter().enumerate() {
-        let name =
-            rights.authorize(AclOperation::Delete, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
+        let name = rights
+            .authorize(AclOperation::Delete, Resource::Topic(&topic.name))
+            .map_err(ErrorCode::from);
         let mut partitions = Vec::new();
         for requested in topic.partitions {
             let mut result = DeleteRecordsPartitionResult {
@@ -75,7 +77,9 @@ fn delete_here(
                 low_watermark: INVALID_LOW_WATERMARK,
                 ..Default::default()
             };
-            match name.and_then(|name| delete(broker, name, requested.partition_index, requested.offset)) {
+            match name
+                .and_then(|name| delete(broker, name, requested.partition_index, requested.offset))
+            {
                 Ok((partition, offset)) => waiting.push(DelayedDeleteRecords {
                     topic: number,
                     partition_result: partitions.len(),
@@ -114,8 +118,8 @@ fn delete(
     Ok((partition, offset))
 }
 
-/// Waits until all live replicas have the new log start offsets, an error occurs, or the deadline is over. Writes the results into the
-/// response (Kafka: `DelayedDeleteRecords`).
+/// Waits until all live replicas have the new log start offsets, an error occurs, or the deadline
+/// is over. Writes the results into the response (Kafka: `DelayedDeleteRecords`).
 async fn wait_for_replication(
     response: &mut DeleteRecordsResponse,
     mut waiting: Vec<DelayedDeleteRecords>,
@@ -131,11 +135,13 @@ async fn wait_for_replication(
         .collect();
     loop {
         let alive = broker.metadata_cache.snapshot();
-        waiting.retain(|delayed| match delayed.partition.low_watermark(|id| alive.broker(id).is_some()) {
-            Ok(low_watermark) if low_watermark < delayed.offset => true,
-            outcome => {
-                set_result(response, delayed, outcome);
-                false
+        waiting.retain(|delayed| {
+            match delayed.partition.low_watermark(|id| alive.broker(id).is_some()) {
+                Ok(low_watermark) if low_watermark < delayed.offset => true,
+                outcome => {
+                    set_result(response, delayed, outcome);
+                    false
+                }
             }
         });
         if waiting.is_empty() {
@@ -158,7 +164,8 @@ fn set_result(
     outcome: Result<i64, ErrorCode>,
 ) {
     let topic = response.topics.get_mut(delayed.topic);
-    let Some(result) = topic.and_then(|topic| topic.partitions.get_mut(delayed.partition_result)) else {
+    let Some(result) = topic.and_then(|topic| topic.partitions.get_mut(delayed.partition_result))
+    else {
         return;
     };
     match outcome {

@@ -1,6 +1,7 @@
 //! DeleteShareGroupOffsets (key 92), version 0.
 //!
-//! All fields are supported. A topic in which the group has no offsets gets UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
+//! All fields are supported. A topic in which the group has no offsets gets
+//! UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
@@ -41,10 +42,12 @@ async fn delete(
             authorized_topic_id(context, rights, AclOperation::Read, &topic.topic_name),
         )
     });
-    let allowed = topics.iter().filter(|(_, id)| id.is_ok()).map(|(name, _)| name.clone()).collect();
-    let begun = context.broker.groups.submit_to_share_group(&request.group_id, move |context, id| {
-        share_state::begin_delete(context, id, Some(&allowed))
-    });
+    let allowed =
+        topics.iter().filter(|(_, id)| id.is_ok()).map(|(name, _)| name.clone()).collect();
+    let begun =
+        context.broker.groups.submit_to_share_group(&request.group_id, move |context, id| {
+            share_state::begin_delete(context, id, Some(&allowed))
+        });
     let change = begun.await.receive().await?;
     let results = each(&topics, |(name, id)| TopicResult {
         topic_name: name.clone(),

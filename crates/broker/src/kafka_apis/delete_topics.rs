@@ -1,7 +1,8 @@
 //! DeleteTopics (key 20), versions 1 to 6. Handled by the controller.
 //!
-//! Topics are identified by name, and also by id from version 6. The log directories are renamed before the response, so that a topic with
-//! the same name can be created at once. A topic that the request contains more than once is not deleted, and has one result.
+//! Topics are identified by name, and also by id from version 6. The log directories are renamed
+//! before the response, so that a topic with the same name can be created at once. A topic that the
+//! request contains more than once is not deleted, and has one result.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +37,8 @@ async fn handle(
         }
     }
     reject_repeated(context, &mut wanted, &mut responses);
-    // Kafka's controller looks the topics up before the permissions are checked, so a request with a timeout of 0 fails before it is
-    // authorized.
+    // Kafka's controller looks the topics up before the permissions are checked, so a request with
+    // a timeout of 0 fails before it is authorized.
     wanted.retain(|(requested, selector)| {
         let (name, error) = if request.timeout_ms <= 0 {
             (None, refuse(ErrorCode::REQUEST_TIMED_OUT, "The timeout must be more than 0."))
@@ -50,22 +51,29 @@ async fn handle(
         false
     });
     let (requested, selectors): (Vec<_>, Vec<_>) = wanted.into_iter().unzip();
-    let topics =
-        each(&requested, |(name, topic_id)| DeleteTopicState { name: name.clone(), topic_id: *topic_id });
-    let accepted = DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
+    let topics = each(&requested, |(name, topic_id)| DeleteTopicState {
+        name: name.clone(),
+        topic_id: *topic_id,
+    });
+    let accepted =
+        DeleteTopicsRequest { topics, topic_names: Vec::new(), timeout_ms: request.timeout_ms };
     if let Some(forwarded) = context.forward(&accepted, error_response).await {
         responses.extend(forwarded.responses);
     } else {
-        let results = context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
+        let results =
+            context.broker.controller.delete_topics(selectors, timeout(request.timeout_ms)).await;
         responses.extend(
-            requested.into_iter().zip(results).map(|(requested, result)| to_response(requested, result)),
+            requested
+                .into_iter()
+                .zip(results)
+                .map(|(requested, result)| to_response(requested, result)),
         );
     }
     DeleteTopicsResponse { responses, ..Default::default() }
 }
 
-/// Rejects topics that the request contains more than once. That is a mistake of the client, and a deletion cannot be undone (Kafka:
-/// `ControllerApis.deleteTopics`).
+/// Rejects topics that the request contains more than once. That is a mistake of the client, and a
+/// deletion cannot be undone (Kafka: `ControllerApis.deleteTopics`).
 fn reject_repeated(
     context: &RequestContext,
     wanted: &mut Vec<(NamedTopic, TopicSelector)>,
@@ -96,21 +104,39 @@ fn reject_repeated(
     });
     let message = "The request names the topic more than once.".to_owned();
     let error = ControllerError { code: ErrorCode::INVALID_REQUEST, message };
-    responses.extend(rejected.into_values().map(|requested| to_response(requested, Err(error.clone()))));
+    responses
+        .extend(rejected.into_values().map(|requested| to_response(requested, Err(error.clone()))));
 }
 
 /// Checks the client's permission to delete the topic, and its quota.
-fn admit(context: &RequestContext, rights: &Rights, selector: &TopicSelector) -> Result<(), ControllerError> {
-    // Use the saved state, because the controller may know a topic id that the metadata cache does not have yet.
+fn admit(
+    context: &RequestContext,
+    rights: &Rights,
+    selector: &TopicSelector,
+) -> Result<(), ControllerError> {
+    // Use the saved state, because the controller may know a topic id that the metadata cache does
+    // not have yet.
     let state = context.broker.registry.cluster_state();
     let name = match selector {
         TopicSelector::Name(name) => name,
         TopicSelector::Id(id) => match state.topic_by_id(*id) {
-            Some((name, _)) if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_ok() => {
+            Some((name, _))
+                if rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_ok() =>
+            {
                 name
             }
-            Some(_) => return refuse(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "Topic authorization failed."),
-            None => return refuse(ErrorCode::UNKNOWN_TOPIC_ID, "This server does not host this topic ID."),
+            Some(_) => {
+                return refuse(
+                    ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                    "Topic authorization failed.",
+                );
+            }
+            None => {
+                return refuse(
+                    ErrorCode::UNKNOWN_TOPIC_ID,
+                    "This server does not host this topic ID.",
+                );
+            }
         },
     };
     if !state.topics.contains_key(name) && rights.can_describe_topic(name) {
@@ -129,7 +155,10 @@ fn visible_name(context: &RequestContext, rights: &Rights, id: Uuid) -> Option<S
     rights.can_describe_topic(&name).then(|| name.to_string())
 }
 
-fn selector(context: &RequestContext, requested: &NamedTopic) -> Result<TopicSelector, ControllerError> {
+fn selector(
+    context: &RequestContext,
+    requested: &NamedTopic,
+) -> Result<TopicSelector, ControllerError> {
     if !context.broker.config.delete_topics {
         return refuse(
             ErrorCode::TOPIC_DELETION_DISABLED,
@@ -139,7 +168,9 @@ fn selector(context: &RequestContext, requested: &NamedTopic) -> Result<TopicSel
     match requested {
         (Some(name), id) if id.is_zero() => Ok(TopicSelector::Name(name.clone())),
         (None, id) if !id.is_zero() => Ok(TopicSelector::Id(*id)),
-        (None, _) => refuse(ErrorCode::INVALID_REQUEST, "Neither topic name nor id were specified."),
+        (None, _) => {
+            refuse(ErrorCode::INVALID_REQUEST, "Neither topic name nor id were specified.")
+        }
         (Some(_), _) => {
             refuse(ErrorCode::INVALID_REQUEST, "You may not specify both topic name and topic id.")
         }
@@ -151,7 +182,9 @@ fn to_response(
     result: Result<(String, Uuid), ControllerError>,
 ) -> DeletableTopicResult {
     match result {
-        Ok((name, topic_id)) => DeletableTopicResult { name: Some(name), topic_id, ..Default::default() },
+        Ok((name, topic_id)) => {
+            DeletableTopicResult { name: Some(name), topic_id, ..Default::default() }
+        }
         Err(error) => DeletableTopicResult {
             name,
             topic_id: id,

@@ -1,13 +1,15 @@
 //! DescribeAcls (key 29), versions 1 to 3.
 
 use milena_protocol::messages::{
-    AclDescription, DeleteAclsFilter, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
+    AclDescription, DeleteAclsFilter, DescribeAclsRequest, DescribeAclsResource,
+    DescribeAclsResponse,
 };
 
 use super::acls::{check_authorizer, parse_filter};
 use super::{ApiRow, RequestContext, each, error_fields, row};
 
-pub(super) const API: ApiRow = row!(DescribeAclsRequest, 1..=3, blocking, [Describe on cluster], error_code);
+pub(super) const API: ApiRow =
+    row!(DescribeAclsRequest, 1..=3, blocking, [Describe on cluster], error_code);
 
 fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAclsResponse {
     let filter = DeleteAclsFilter {
@@ -19,9 +21,14 @@ fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAcl
         operation: request.operation,
         permission_type: request.permission_type,
     };
-    // Kafka refuses the code 0, which means UNKNOWN. Any other code that it does not know just matches no ACL.
-    let codes =
-        [filter.resource_type_filter, filter.pattern_type_filter, filter.operation, filter.permission_type];
+    // Kafka refuses the code 0, which means UNKNOWN. Any other code that it does not know just
+    // matches no ACL.
+    let codes = [
+        filter.resource_type_filter,
+        filter.pattern_type_filter,
+        filter.operation,
+        filter.permission_type,
+    ];
     let filter = parse_filter(context, filter);
     let configs = context.broker.configs.load();
     let mut acls = configs.acls.all();
@@ -37,7 +44,15 @@ fn handle(context: &RequestContext, request: DescribeAclsRequest) -> DescribeAcl
             permission_type: acl.permission.code(),
         }),
     });
-    let (error_code, error_message) =
-        if codes.contains(&0) { error_fields(&filter) } else { error_fields(&check_authorizer(context)) };
-    DescribeAclsResponse { error_code, error_message, resources: resources.collect(), ..Default::default() }
+    let (error_code, error_message) = if codes.contains(&0) {
+        error_fields(&filter)
+    } else {
+        error_fields(&check_authorizer(context))
+    };
+    DescribeAclsResponse {
+        error_code,
+        error_message,
+        resources: resources.collect(),
+        ..Default::default()
+    }
 }

@@ -1,8 +1,12 @@
 //! DescribeClientQuotas (key 48), versions 0 and 1.
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
-use milena_protocol::messages::{ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use milena_protocol::messages::describe_client_quotas_response::{
+    EntityData, EntryData, ValueData,
+};
+use milena_protocol::messages::{
+    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse,
+};
 
 use super::{ApiRow, RequestContext, row};
 use crate::configs::{ClientQuotaEntity, QuotaEntityType, SettingResource, SettingValues};
@@ -16,7 +20,10 @@ const EXACT_NAME: i8 = 0;
 const DEFAULT_NAME: i8 = 1;
 const ANY_NAME: i8 = 2;
 
-fn handle(context: &RequestContext, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
+fn handle(
+    context: &RequestContext,
+    request: DescribeClientQuotasRequest,
+) -> DescribeClientQuotasResponse {
     let (error_code, error_message, entries) = match describe(context, &request) {
         Ok(entries) => (ErrorCode::NONE, None, Some(entries)),
         Err(error) => (error.code, Some(error.message), None),
@@ -29,12 +36,15 @@ fn describe(
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<EntryData>, ControllerError> {
     request.components.iter().try_for_each(check_component)?;
-    let filter =
-        QuotaEntityType::collect(request.components.iter().map(|part| (part.entity_type.as_str(), part)))
-            .or_else(|message| refuse(ErrorCode::INVALID_REQUEST, message))?;
+    let filter = QuotaEntityType::collect(
+        request.components.iter().map(|part| (part.entity_type.as_str(), part)),
+    )
+    .or_else(|message| refuse(ErrorCode::INVALID_REQUEST, message))?;
     let matches = |entity: &ClientQuotaEntity| {
         let has_parts = filter.iter().all(|(entity_type, part)| {
-            entity.get(entity_type).is_some_and(|name| part.match_type == ANY_NAME || *name == part.r#match)
+            entity
+                .get(entity_type)
+                .is_some_and(|name| part.match_type == ANY_NAME || *name == part.r#match)
         });
         has_parts && (!request.strict || entity.len() == filter.len())
     };
@@ -47,8 +57,10 @@ fn describe(
 }
 
 fn check_component(part: &ComponentData) -> Result<(), ControllerError> {
-    if let Err(message) = QuotaEntityType::collect(std::iter::once((part.entity_type.as_str(), ()))) {
-        // Kafka answers an unknown, non-empty entity type with UNSUPPORTED_VERSION, on the assumption that a later version may know it.
+    if let Err(message) = QuotaEntityType::collect(std::iter::once((part.entity_type.as_str(), ())))
+    {
+        // Kafka answers an unknown, non-empty entity type with UNSUPPORTED_VERSION, on the
+        // assumption that a later version may know it.
         let is_empty = part.entity_type.is_empty();
         return refuse(
             if is_empty { ErrorCode::INVALID_REQUEST } else { ErrorCode::UNSUPPORTED_VERSION },
@@ -69,8 +81,8 @@ fn to_response(entity: &ClientQuotaEntity, values: &SettingValues) -> EntryData 
         entity_type: entity_type.name().to_owned(),
         entity_name: name.clone(),
     });
-    let values = values
-        .iter()
-        .filter_map(|(key, value)| Some(ValueData { key: key.clone(), value: value.parse().ok()? }));
+    let values = values.iter().filter_map(|(key, value)| {
+        Some(ValueData { key: key.clone(), value: value.parse().ok()? })
+    });
     EntryData { entity: entity.collect(), values: values.collect() }
 }

@@ -1,10 +1,13 @@
 //! DescribeCluster (key 60), versions 0 to 2.
 //!
-//! Returns the endpoints of the listener that the request arrived on. Not supported: endpoints of controllers (`endpoint_type` 2), because
-//! clients reach the controller only through brokers. Fenced brokers are those that are registered, but not alive.
+//! Returns the endpoints of the listener that the request arrived on. Not supported: endpoints of
+//! controllers (`endpoint_type` 2), because clients reach the controller only through brokers.
+//! Fenced brokers are those that are registered, but not alive.
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::{DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse};
+use milena_protocol::messages::{
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+};
 
 use super::{ApiRow, RequestContext, row};
 use crate::authorizer::{Resource, Rights};
@@ -27,8 +30,14 @@ fn handle(
             CONTROLLER_ENDPOINTS => ErrorCode::MISMATCHED_ENDPOINT_TYPE,
             _ => ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
         };
-        let error_message = Some("This endpoint belongs to a broker: use endpoint_type 1.".to_owned());
-        return DescribeClusterResponse { error_code, error_message, cluster_id, ..Default::default() };
+        let error_message =
+            Some("This endpoint belongs to a broker: use endpoint_type 1.".to_owned());
+        return DescribeClusterResponse {
+            error_code,
+            error_message,
+            cluster_id,
+            ..Default::default()
+        };
     }
     let registry = &context.broker.registry;
     let is_fenced = |id: i32| snapshot.broker(id).is_none();
@@ -52,8 +61,10 @@ fn handle(
         cluster_id,
         controller_id: snapshot.controller_id().unwrap_or(NO_LEADER),
         brokers: brokers.collect(),
-        cluster_authorized_operations: rights
-            .authorized_operations(request.include_cluster_authorized_operations, Resource::Cluster),
+        cluster_authorized_operations: rights.authorized_operations(
+            request.include_cluster_authorized_operations,
+            Resource::Cluster,
+        ),
         ..Default::default()
     }
 }

@@ -13,7 +13,8 @@ use super::{ApiRow, RequestContext, distinct, each, error_fields, row};
 use crate::authorizer::Rights;
 use crate::control_plane::controller::{ControllerError, refuse, validate_topic_name};
 
-pub(super) const API: ApiRow = row!(DescribeConfigsRequest, 1..=4, blocking, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(DescribeConfigsRequest, 1..=4, blocking, [rights], error_response);
 
 fn handle(
     context: &RequestContext,
@@ -28,20 +29,28 @@ fn handle(
         .find(|code| !RESOURCE_TYPES.contains(code));
     let entries_of = |resource_type, name: &str| {
         unknown.map_or(Ok(()), unknown_type)?;
-        match ConfigTarget::authorize(context, &rights, AclOperation::DescribeConfigs, (resource_type, name))?
-        {
-            ConfigTarget::Topic => {
-                check_topic(&helper, name).map(|()| helper.topic(helper.snapshot.topic_settings(name)))
-            }
+        match ConfigTarget::authorize(
+            context,
+            &rights,
+            AclOperation::DescribeConfigs,
+            (resource_type, name),
+        )? {
+            ConfigTarget::Topic => check_topic(&helper, name)
+                .map(|()| helper.topic(helper.snapshot.topic_settings(name))),
             ConfigTarget::Broker(id) => Ok(helper.broker(id)),
             ConfigTarget::Loggers => Ok(ConfigHelper::loggers()),
             ConfigTarget::Named(resource) => Ok(helper.named(&resource)),
         }
     };
-    let describe = |DescribeConfigsResource { resource_type, resource_name, configuration_keys }| {
+    let describe = |DescribeConfigsResource {
+                        resource_type,
+                        resource_name,
+                        configuration_keys,
+                    }| {
         let described = entries_of(resource_type, &resource_name);
         let (error_code, error_message) = error_fields(&described);
-        let (mut configs, keys) = (described.unwrap_or_default(), configuration_keys.unwrap_or_default());
+        let (mut configs, keys) =
+            (described.unwrap_or_default(), configuration_keys.unwrap_or_default());
         configs.retain(|entry| keys.is_empty() || keys.contains(&entry.name));
         for entry in &mut configs {
             entry.synonyms.retain(|_| request.include_synonyms);
@@ -50,7 +59,11 @@ fn handle(
         DescribeConfigsResult { error_code, error_message, resource_type, resource_name, configs }
     };
     let requested = |resource: &DescribeConfigsResource| {
-        (resource.resource_type, resource.resource_name.clone(), resource.configuration_keys.clone())
+        (
+            resource.resource_type,
+            resource.resource_name.clone(),
+            resource.configuration_keys.clone(),
+        )
     };
     DescribeConfigsResponse {
         results: distinct(request.resources, requested).map(describe).collect(),
@@ -59,12 +72,14 @@ fn handle(
 }
 
 fn check_topic(helper: &ConfigHelper<'_>, name: &str) -> Result<(), ControllerError> {
-    validate_topic_name(name).or_else(|message| refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message))?;
+    validate_topic_name(name)
+        .or_else(|message| refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message))?;
     match helper.snapshot.cluster.topics.get(name) {
         Some(_) => Ok(()),
-        None => {
-            refuse(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "This server does not host this topic-partition.")
-        }
+        None => refuse(
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            "This server does not host this topic-partition.",
+        ),
     }
 }
 

@@ -13,10 +13,11 @@ use crate::coordinator::group::GroupDescription;
 use crate::coordinator::runtime::PendingResponse;
 use crate::network::{CloseReason, Reply};
 
-pub(super) const API: ApiRow = row!(DescribeGroupsRequest, 0..=6, replies, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(DescribeGroupsRequest, 0..=6, replies, [rights], error_response);
 
-/// From this version, a group that does not exist is an error (KIP-1043). Earlier versions report it with the
-/// state `Dead`.
+/// From this version, a group that does not exist is an error (KIP-1043). Earlier versions report
+/// it with the state `Dead`.
 const NOT_FOUND_VERSION: i16 = 6;
 
 async fn handle(
@@ -37,7 +38,8 @@ async fn handle(
         let mut groups = Vec::with_capacity(responses.len());
         for (group_id, response) in responses {
             let described = described(group_id, response.receive().await, fails_for_unknown);
-            let is_requested = request.include_authorized_operations && described.error_code.is_ok();
+            let is_requested =
+                request.include_authorized_operations && described.error_code.is_ok();
             let authorized_operations =
                 rights.authorized_operations(is_requested, Resource::Group(&described.group_id));
             groups.push(DescribedGroup { authorized_operations, ..described });
@@ -71,7 +73,8 @@ fn described(
             described.group_state = "Dead".to_owned();
             if fails_for_unknown {
                 described.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
-                described.error_message = Some(format!("Group {:.249} not found.", described.group_id));
+                described.error_message =
+                    Some(format!("Group {:.249} not found.", described.group_id));
             }
         }
         Err(code) => described.error_code = code,

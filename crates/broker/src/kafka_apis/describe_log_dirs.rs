@@ -1,7 +1,8 @@
 //! DescribeLogDirs (key 35), versions 1 to 5.
 //!
-//! Returns the one log directory of the broker, with the size of each log in it, or KAFKA_STORAGE_ERROR after it has failed. Not supported:
-//! cordoned directories (KIP-1066). A directory in memory has no total and usable bytes.
+//! Returns the one log directory of the broker, with the size of each log in it, or
+//! KAFKA_STORAGE_ERROR after it has failed. Not supported: cordoned directories (KIP-1066). A
+//! directory in memory has no total and usable bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-use milena_protocol::messages::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse};
+use milena_protocol::messages::{
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
+};
 
 use super::{ApiRow, RequestContext, row};
 use crate::os::volume_bytes;
@@ -28,7 +31,10 @@ fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Describe
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
     for log in replicas.logs().logs().into_iter().filter(|_| !offline) {
         let name = log.topic_partition();
-        if requested.as_ref().is_some_and(|requested| !requested.contains(&(&*name.topic, name.partition))) {
+        if requested
+            .as_ref()
+            .is_some_and(|requested| !requested.contains(&(&*name.topic, name.partition)))
+        {
             continue;
         }
         let (reader, partition) = (log.reader(), replicas.partition(&name.topic, name.partition));
@@ -41,10 +47,12 @@ fn handle(context: &RequestContext, request: DescribeLogDirsRequest) -> Describe
             is_future_key: false,
         });
     }
-    let topics = topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
+    let topics =
+        topics.into_iter().map(|(name, partitions)| DescribeLogDirsTopic { name, partitions });
     let is_on_disk = context.broker.config.file_system.uses_descriptors() && !offline;
     let volume = is_on_disk.then(|| volume_bytes(replicas.logs().dir())).flatten();
-    let (total_bytes, usable_bytes) = volume.unwrap_or((UNKNOWN_VOLUME_BYTES, UNKNOWN_VOLUME_BYTES));
+    let (total_bytes, usable_bytes) =
+        volume.unwrap_or((UNKNOWN_VOLUME_BYTES, UNKNOWN_VOLUME_BYTES));
     let dir = DescribeLogDirsResult {
         error_code: if offline { ErrorCode::KAFKA_STORAGE_ERROR } else { ErrorCode::NONE },
         log_dir: replicas.logs().dir().display().to_string(),

@@ -1,6 +1,7 @@
 //! DescribeProducers (key 61), version 0.
 //!
-//! Lists the idempotent and transactional producers of partitions. Followers answer too, as in Kafka.
+//! Lists the idempotent and transactional producers of partitions. Followers answer too, as in
+//! Kafka.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::control_plane::controller::validate_topic_name;
 
-pub(super) const API: ApiRow = row!(DescribeProducersRequest, 0..=0, blocking, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(DescribeProducersRequest, 0..=0, blocking, [rights], error_response);
 
 /// Call it on a blocking thread: it waits for the locks of logs.
 fn handle(
@@ -36,14 +38,15 @@ fn handle(
             .broker
             .partition(rights.authorize(AclOperation::Read, Resource::Topic(topic))?, number)?;
         let log = partition.log().log().lock();
-        let producers = log.producer_state().producers().map(|(producer_id, entry)| ProducerState {
-            producer_id,
-            producer_epoch: entry.producer_epoch.into(),
-            last_sequence: entry.last_sequence(),
-            last_timestamp: entry.last_timestamp,
-            coordinator_epoch: entry.coordinator_epoch,
-            current_txn_start_offset: entry.current_txn_first_offset.unwrap_or(-1),
-        });
+        let producers =
+            log.producer_state().producers().map(|(producer_id, entry)| ProducerState {
+                producer_id,
+                producer_epoch: entry.producer_epoch.into(),
+                last_sequence: entry.last_sequence(),
+                last_timestamp: entry.last_timestamp,
+                coordinator_epoch: entry.coordinator_epoch,
+                current_txn_start_offset: entry.current_txn_first_offset.unwrap_or(-1),
+            });
         Ok(producers.collect())
     })
 }
@@ -59,7 +62,9 @@ fn response(
                 Ok(active_producers) => {
                     PartitionResponse { partition_index, active_producers, ..Default::default() }
                 }
-                Err(error_code) => PartitionResponse { partition_index, error_code, ..Default::default() },
+                Err(error_code) => {
+                    PartitionResponse { partition_index, error_code, ..Default::default() }
+                }
             }
         }),
     });
@@ -67,6 +72,9 @@ fn response(
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &DescribeProducersRequest, code: ErrorCode) -> DescribeProducersResponse {
+fn error_response(
+    request: &DescribeProducersRequest,
+    code: ErrorCode,
+) -> DescribeProducersResponse {
     response(request, |_, _| Err(code))
 }

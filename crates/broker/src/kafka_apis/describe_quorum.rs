@@ -1,7 +1,8 @@
 //! DescribeQuorum (key 55), versions 0 to 2.
 //!
-//! There is no KRaft quorum, so this describes the registry: the leader is the controller, the voters are the brokers, and the high
-//! watermark is the number of the last change. Live brokers share the registry, so they never lag.
+//! There is no KRaft quorum, so this describes the registry: the leader is the controller, the
+//! voters are the brokers, and the high watermark is the number of the last change. Live brokers
+//! share the registry, so they never lag.
 
 use milena_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState, TopicData};
 use milena_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
@@ -10,7 +11,8 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::{ApiRow, RequestContext, each, row};
 use crate::node::BrokerContext;
 
-pub(super) const API: ApiRow = row!(DescribeQuorumRequest, 0..=2, inline, [Describe on cluster], error_code);
+pub(super) const API: ApiRow =
+    row!(DescribeQuorumRequest, 0..=2, inline, [Describe on cluster], error_code);
 
 fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
     let topics = each(&request.topics, |topic| {
@@ -34,13 +36,20 @@ fn handle(context: &RequestContext, request: DescribeQuorumRequest) -> DescribeQ
 fn describe(broker: &BrokerContext) -> PartitionData {
     let view = broker.registry.watch().borrow().clone();
     let Some(controller) = view.controller else {
-        return PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..Default::default() };
+        return PartitionData {
+            error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            ..Default::default()
+        };
     };
-    let (high_watermark, now_ms) = (broker.configs.load().version.cast_signed(), broker.clock.now_ms());
+    let (high_watermark, now_ms) =
+        (broker.configs.load().version.cast_signed(), broker.clock.now_ms());
     let state = broker.registry.cluster_state();
     let voters = state.registered_brokers().map(|replica_id| {
-        let (log_end_offset, at) =
-            if view.brokers.contains_key(&replica_id) { (high_watermark, now_ms) } else { (-1, -1) };
+        let (log_end_offset, at) = if view.brokers.contains_key(&replica_id) {
+            (high_watermark, now_ms)
+        } else {
+            (-1, -1)
+        };
         ReplicaState {
             replica_id,
             replica_directory_id: Uuid::ZERO,

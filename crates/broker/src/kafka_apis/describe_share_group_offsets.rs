@@ -1,6 +1,7 @@
 //! DescribeShareGroupOffsets (key 90), versions 0 and 1.
 //!
-//! All fields are supported. A partition without state has the start offset −1. The lag is −1 while a partition has no leader.
+//! All fields are supported. A partition without state has the start offset −1. The lag is −1 while
+//! a partition has no leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ use crate::coordinator::group::share_state;
 use crate::coordinator::share::NO_START_OFFSET;
 use crate::node::share_groups::describe_offsets;
 
-pub(super) const API: ApiRow = row!(DescribeShareGroupOffsetsRequest, 0..=1, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(DescribeShareGroupOffsetsRequest, 0..=1, waits, [rights], error_response);
 
 async fn handle(
     context: &RequestContext,
@@ -31,7 +33,9 @@ async fn handle(
     for group in distinct(request.groups, |group| group.group_id.clone()).collect::<Vec<_>>() {
         groups.push(match describe(context, &group, &rights).await {
             Ok(topics) => GroupResult { group_id: group.group_id, topics, ..Default::default() },
-            Err(error_code) => GroupResult { group_id: group.group_id, error_code, ..Default::default() },
+            Err(error_code) => {
+                GroupResult { group_id: group.group_id, error_code, ..Default::default() }
+            }
         });
     }
     DescribeShareGroupOffsetsResponse { groups, ..Default::default() }
@@ -45,20 +49,25 @@ async fn describe(
     let (broker, group_id) = (&context.broker, &group.group_id);
     broker.shares.check_enabled()?;
     rights.authorize(AclOperation::Describe, Resource::Group(group_id))?;
-    let response = broker
-        .groups
-        .submit_to_share_group(group_id, |context, id| Ok(share_state::initialized_partitions(context, id)));
+    let response = broker.groups.submit_to_share_group(group_id, |context, id| {
+        Ok(share_state::initialized_partitions(context, id))
+    });
     let mut initialized = response.await.receive().await?;
     initialized.retain(|name, _| rights.can_describe_topic(name));
     let mut wanted = if group.topics.is_none() { initialized.clone() } else { BTreeMap::new() };
     for topic in group.topics.iter().flatten() {
-        wanted.entry(topic.topic_name.clone()).or_default().extend(topic.partitions.iter().copied());
+        wanted
+            .entry(topic.topic_name.clone())
+            .or_default()
+            .extend(topic.partitions.iter().copied());
     }
     let (mut topics, mut with_state) = (Vec::new(), BTreeSet::new());
     for (topic_name, numbers) in wanted {
         let found = authorized_topic_id(context, rights, AclOperation::Describe, &topic_name);
-        let (topic_id, error_code) = (found.unwrap_or_default(), found.err().unwrap_or(ErrorCode::NONE));
-        let known = initialized.get(&topic_name).into_iter().flat_map(|known| known.intersection(&numbers));
+        let (topic_id, error_code) =
+            (found.unwrap_or_default(), found.err().unwrap_or(ErrorCode::NONE));
+        let known =
+            initialized.get(&topic_name).into_iter().flat_map(|known| known.intersection(&numbers));
         with_state.extend(known.map(|number| (topic_id, *number)));
         let unknown = PartitionResult {
             start_offset: NO_START_OFFSET,
@@ -66,8 +75,9 @@ async fn describe(
             error_code,
             ..Default::default()
         };
-        let partitions =
-            numbers.into_iter().map(|partition_index| PartitionResult { partition_index, ..unknown.clone() });
+        let partitions = numbers
+            .into_iter()
+            .map(|partition_index| PartitionResult { partition_index, ..unknown.clone() });
         topics.push(TopicResult { topic_name, topic_id, partitions: partitions.collect() });
     }
     let mut described = describe_offsets(broker, group_id, &with_state).await?;

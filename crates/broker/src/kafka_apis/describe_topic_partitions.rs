@@ -1,6 +1,7 @@
 //! DescribeTopicPartitions (key 75), version 0 (KIP-966).
 //!
-//! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the rest. There are no eligible leader replicas.
+//! Returns topics in the order of their names, up to a limit of partitions, with a cursor for the
+//! rest. There are no eligible leader replicas.
 
 use std::collections::BTreeSet;
 
@@ -31,16 +32,21 @@ fn handle(
 ) -> DescribeTopicPartitionsResponse {
     let snapshot = context.broker.metadata_cache.snapshot();
     let saved = context.broker.registry.cluster_state();
-    let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let mut names: BTreeSet<&str> =
+        request.topics.iter().map(|topic| topic.name.as_str()).collect();
     let (first_topic, first_partition) =
         request.cursor.as_ref().map_or(("", 0), |at| (at.topic_name.as_str(), at.partition_index));
-    if first_partition < 0 || (request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic))
+    if first_partition < 0
+        || (request.cursor.is_some() && !names.is_empty() && !names.contains(first_topic))
     {
         return error_response(&request, ErrorCode::INVALID_REQUEST);
     }
     if names.is_empty() {
         names.extend(
-            snapshot.topics().map(|topic| &*topic.name).filter(|name| rights.can_describe_topic(name)),
+            snapshot
+                .topics()
+                .map(|topic| &*topic.name)
+                .filter(|name| rights.can_describe_topic(name)),
         );
     }
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
@@ -54,7 +60,9 @@ fn handle(
                     code != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
                     Resource::Topic(name),
                 );
-                response.topics.push(DescribedTopic { topic_authorized_operations, ..failed(name, code) });
+                response
+                    .topics
+                    .push(DescribedTopic { topic_authorized_operations, ..failed(name, code) });
                 continue;
             }
         };
@@ -81,7 +89,8 @@ fn handle(
                 topic_id: topic.id,
                 is_internal: is_internal_topic(name),
                 partitions,
-                topic_authorized_operations: rights.authorized_operations(true, Resource::Topic(name)),
+                topic_authorized_operations: rights
+                    .authorized_operations(true, Resource::Topic(name)),
             });
         }
         if let Some(next) = rest.next() {
@@ -109,7 +118,8 @@ fn describe(
     partition: &PartitionMetadata,
     saved: Option<&PartitionRegistration>,
 ) -> DescribedPartition {
-    let leader = snapshot.broker(partition.leader).filter(|leader| leader.endpoint(listener).is_some());
+    let leader =
+        snapshot.broker(partition.leader).filter(|leader| leader.endpoint(listener).is_some());
     DescribedPartition {
         error_code: ErrorCode::NONE,
         partition_index: partition.partition,

@@ -11,7 +11,8 @@ use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::transaction::by_topic;
 
-pub(super) const API: ApiRow = row!(DescribeTransactionsRequest, 0..=0, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(DescribeTransactionsRequest, 0..=0, waits, [rights], error_response);
 
 async fn handle(
     context: &RequestContext,
@@ -33,7 +34,8 @@ async fn describe(
 ) -> Result<TransactionState, ErrorCode> {
     rights.authorize(AclOperation::Describe, Resource::TransactionalId(id))?;
     let metadata = context.broker.transactions.describe(id).await.receive().await?;
-    let mut topics = by_topic(&metadata.partitions, |topic, partitions| TopicData { topic, partitions });
+    let mut topics =
+        by_topic(&metadata.partitions, |topic, partitions| TopicData { topic, partitions });
     topics.retain(|topic| rights.can_describe_topic(&topic.topic));
     Ok(TransactionState {
         error_code: ErrorCode::NONE,
@@ -52,7 +54,10 @@ fn failed(id: &str, error_code: ErrorCode) -> TransactionState {
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &DescribeTransactionsRequest, code: ErrorCode) -> DescribeTransactionsResponse {
+fn error_response(
+    request: &DescribeTransactionsRequest,
+    code: ErrorCode,
+) -> DescribeTransactionsResponse {
     DescribeTransactionsResponse {
         transaction_states: each(&request.transactional_ids, |id| failed(id, code)),
         ..Default::default()

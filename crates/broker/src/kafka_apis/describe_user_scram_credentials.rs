@@ -1,4 +1,5 @@
-//! DescribeUserScramCredentials (key 50), version 0 (KIP-554). The response has mechanisms and iterations, and no secret.
+//! DescribeUserScramCredentials (key 50), version 0 (KIP-554). The response has mechanisms and
+//! iterations, and no secret.
 
 use std::collections::BTreeMap;
 
@@ -34,10 +35,14 @@ fn handle(
         };
         let infos: Vec<_> = MECHANISM_CODES.into_iter().filter_map(info).collect();
         let (error_code, message, credential_infos) = match (mentions, infos.len()) {
-            (2.., _) => {
-                (ErrorCode::DUPLICATE_RESOURCE, Some("The request names the user twice."), Vec::new())
+            (2.., _) => (
+                ErrorCode::DUPLICATE_RESOURCE,
+                Some("The request names the user twice."),
+                Vec::new(),
+            ),
+            (_, 0) => {
+                (ErrorCode::RESOURCE_NOT_FOUND, Some("The user has no SCRAM credential."), infos)
             }
-            (_, 0) => (ErrorCode::RESOURCE_NOT_FOUND, Some("The user has no SCRAM credential."), infos),
             _ => (ErrorCode::NONE, None, infos),
         };
         DescribeUserScramCredentialsResult {

@@ -1,7 +1,7 @@
 //! ElectLeaders (key 43), versions 0 to 2. Handled by the controller.
 //!
-//! Supports preferred and unclean elections, for some or all partitions. `timeout_ms` is ignored: the response is sent when the new leaders
-//! are decided and written to disk.
+//! Supports preferred and unclean elections, for some or all partitions. `timeout_ms` is ignored:
+//! the response is sent when the new leaders are decided and written to disk.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,9 @@ async fn handle(
     if request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
         return ElectLeadersResponse::default();
     }
-    if let Some(response) = context.forward_in_time(&request, request.timeout_ms, error_response).await {
+    if let Some(response) =
+        context.forward_in_time(&request, request.timeout_ms, error_response).await
+    {
         return if response.error_code.is_ok() { response } else { refused(response.error_code) };
     }
     let kind = match request.election_type {
@@ -63,7 +65,11 @@ async fn handle(
     }
     for ((topic, partition_id), response) in responses {
         let (error_code, error_message) = error_fields(&response);
-        topics.entry(topic).or_default().push(PartitionResult { partition_id, error_code, error_message });
+        topics.entry(topic).or_default().push(PartitionResult {
+            partition_id,
+            error_code,
+            error_message,
+        });
     }
     let replica_election_results = topics
         .into_iter()
@@ -75,13 +81,15 @@ async fn handle(
 /// Creates the response with the same error for the request and for its partitions.
 fn error_response(request: &ElectLeadersRequest, error_code: ErrorCode) -> ElectLeadersResponse {
     let replica_election_results =
-        each(request.topic_partitions.as_deref().unwrap_or_default(), |topic| ReplicaElectionResult {
-            topic: topic.topic.clone(),
-            partition_result: each(&topic.partitions, |&partition_id| PartitionResult {
-                partition_id,
-                error_code,
-                error_message: None,
-            }),
+        each(request.topic_partitions.as_deref().unwrap_or_default(), |topic| {
+            ReplicaElectionResult {
+                topic: topic.topic.clone(),
+                partition_result: each(&topic.partitions, |&partition_id| PartitionResult {
+                    partition_id,
+                    error_code,
+                    error_message: None,
+                }),
+            }
         });
     ElectLeadersResponse { error_code, replica_election_results, ..Default::default() }
 }

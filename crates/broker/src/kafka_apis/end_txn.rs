@@ -9,7 +9,8 @@ use super::{ApiRow, RequestContext, row};
 use crate::coordinator::runtime::ProducerInstance;
 use crate::coordinator::transaction::{EndTransaction, LAST_EPOCH};
 
-pub(super) const API: ApiRow = row!(EndTxnRequest, 0..=5, waits, [Write on transactional_id], error_code);
+pub(super) const API: ApiRow =
+    row!(EndTxnRequest, 0..=5, waits, [Write on transactional_id], error_code);
 
 /// The first version with PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
@@ -22,10 +23,15 @@ async fn handle(context: &RequestContext, request: EndTxnRequest) -> EndTxnRespo
             if let Some(recorder) = context.recorder() {
                 recorder.record_end_of_transaction(&request.transactional_id, request.producer_id);
             }
-            EndTxnResponse { producer_id: next.id, producer_epoch: next.epoch, ..Default::default() }
+            EndTxnResponse {
+                producer_id: next.id,
+                producer_epoch: next.epoch,
+                ..Default::default()
+            }
         }
         Err(error) => {
-            let is_too_late = [ErrorCode::PRODUCER_FENCED, ErrorCode::INVALID_TXN_STATE].contains(&error);
+            let is_too_late =
+                [ErrorCode::PRODUCER_FENCED, ErrorCode::INVALID_TXN_STATE].contains(&error);
             if request.committed
                 && is_too_late
                 && let Some(recorder) = context.recorder()
@@ -52,5 +58,11 @@ async fn end_transaction(
         None
     };
     let end = EndTransaction { sender, commit: request.committed, is_v2, new_id };
-    context.broker.transactions.end_transaction(&request.transactional_id, end).await.receive().await
+    context
+        .broker
+        .transactions
+        .end_transaction(&request.transactional_id, end)
+        .await
+        .receive()
+        .await
 }

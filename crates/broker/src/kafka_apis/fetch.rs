@@ -1,18 +1,21 @@
 //! Fetch (key 1), versions 4 to 18.
 //!
 //! The readable records:
-//! - Consumers read up to the high watermark, followers up to the log end offset. The offsets in followers' fetches advance the high
-//!   watermark.
-//! - From version 11, a consumer may read from followers (KIP-392). It is sent to one if it has a rack, and `replica.selector.class`
-//!   says so.
-//! - With `read_committed`, consumers read up to the last stable offset, and get the aborted transactions among the records.
+//! - Consumers read up to the high watermark, followers up to the log end offset. The offsets in
+//!   followers' fetches advance the high watermark.
+//! - From version 11, a consumer may read from followers (KIP-392). It is sent to one if it has a
+//!   rack, and `replica.selector.class` says so.
+//! - With `read_committed`, consumers read up to the last stable offset, and get the aborted
+//!   transactions among the records.
 //!
-//! A fetch waits until `min_bytes` can be read or `max_wait_ms` is over; appends and high watermark changes wake it. As in Kafka's
-//! `DelayedFetch`, it does not wait if it reads from an older segment, because it would then wait once for each segment of its backlog. The
-//! first batch may exceed `max_bytes` and `partition_max_bytes` (KIP-74).
+//! A fetch waits until `min_bytes` can be read or `max_wait_ms` is over; appends and high watermark
+//! changes wake it. As in Kafka's `DelayedFetch`, it does not wait if it reads from an older
+//! segment, because it would then wait once for each segment of its backlog. The first batch may
+//! exceed `max_bytes` and `partition_max_bytes` (KIP-74).
 //!
-//! Also supported: topic ids (from version 13), leader epoch checks (KIP-320), diverging epochs (KIP-595), sessions (KIP-227), the high
-//! watermark in followers' fetches (KIP-1166), and the current leader in the response (KIP-951, from version 16).
+//! Also supported: topic ids (from version 13), leader epoch checks (KIP-320), diverging epochs
+//! (KIP-595), sessions (KIP-227), the high watermark in followers' fetches (KIP-1166), and the
+//! current leader in the response (KIP-951, from version 16).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,9 +51,11 @@ pub(super) const API: ApiRow = row!(FetchRequest, 4..=18, replies, [rights], err
 
 /// The broker's `fetch.max.bytes`: upper limit of a response, whatever the client requests.
 pub(super) const FETCH_MAX_BYTES: usize = 55 * 1024 * 1024;
-/// Reads up to this size run on the current thread, because copying the data is faster than switching to a blocking thread.
+/// Reads up to this size run on the current thread, because copying the data is faster than
+/// switching to a blocking thread.
 const SMALL_READ_BYTES: u64 = 128 * 1024;
-/// Upper limit for `max_wait_ms`. Clients use 500 ms; a request that asks for years must not occupy the broker for that long.
+/// Upper limit for `max_wait_ms`. Clients use 500 ms; a request that asks for years must not occupy
+/// the broker for that long.
 pub(super) const MAX_WAIT: Duration = Duration::from_mins(5);
 /// The first version with which a consumer may read from a follower (KIP-392).
 const FOLLOWER_READ_VERSION: i16 = 11;
@@ -62,8 +67,9 @@ const DEBUGGING_CONSUMER: i32 = -2;
 /// The first version with the current leader in the response (KIP-951).
 const LEADER_HINT_VERSION: i16 = 16;
 
-/// Handles a fetch. The records are read only when all previous responses of the connection are written, so that a connection never has two
-/// responses in memory. Memory for the records comes from `fetch_memory`.
+/// Handles a fetch. The records are read only when all previous responses of the connection are
+/// written, so that a connection never has two responses in memory. Memory for the records comes
+/// from `fetch_memory`.
 async fn handle(
     context: RequestContext,
     request: FetchRequest,
@@ -84,8 +90,9 @@ async fn respond(
     if replica_id(&request, &context) >= 0
         && (is_client || rights.authorize(AclOperation::ClusterAction, Resource::Cluster).is_err())
     {
-        // A follower's fetch offset advances the high watermark, so clients must not fetch as a follower.
-        // The partitions have the error too, because the response has no code of its own before version 7.
+        // A follower's fetch offset advances the high watermark, so clients must not fetch as a
+        // follower. The partitions have the error too, because the response has no code of its own
+        // before version 7.
         let error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
         return Ok((
             context.reply(FetchResponse { error_code, ..error_response(&request, error_code) })?,
@@ -95,8 +102,10 @@ async fn respond(
     let fetch = Arc::new(FetchParams::new(&request, &context, rights));
     let sessions = &context.broker.fetch_sessions;
     let owner = sessions.lock().owner(&context.session.principal);
-    let client = FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id), owner };
-    let begun = FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
+    let client =
+        FetchClient { by_id: fetch.by_id, follower: fetch.follower.map(|(id, _)| id), owner };
+    let begun =
+        FetchContext::begin(sessions, &request, client, fetch.replicas.now(), random_session_id);
     let mut session = match begun {
         Ok(session) => session,
         Err(error_code) => {
@@ -104,8 +113,8 @@ async fn respond(
         }
     };
     fetch.end_follower_sessions(&request.forgotten_topics_data);
-    // Kafka checks the isolation level when it has a partition to read, and has no better code for an unknown one. Reading uncommitted
-    // records instead would hide the client's mistake.
+    // Kafka checks the isolation level when it has a partition to read, and has no better code for
+    // an unknown one. Reading uncommitted records instead would hide the client's mistake.
     if !(0..=READ_COMMITTED).contains(&request.isolation_level)
         && session.partitions.any(|topic, partition| fetch.find(topic, partition).is_ok())
     {
@@ -161,14 +170,19 @@ fn add_leader_hints(response: &mut FetchResponse, context: &RequestContext) {
     for topic in &mut response.responses {
         let name = || context.topic_name(topic.topic_id).ok();
         for data in &mut topic.partitions {
-            if let Some((leader_id, leader_epoch)) = hints.leader(data.error_code, name, data.partition_index)
+            if let Some((leader_id, leader_epoch)) =
+                hints.leader(data.error_code, name, data.partition_index)
             {
                 data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
             }
         }
     }
-    response.node_endpoints =
-        hints.endpoints(|node_id, at| NodeEndpoint { node_id, host: at.host, port: at.port, rack: at.rack });
+    response.node_endpoints = hints.endpoints(|node_id, at| NodeEndpoint {
+        node_id,
+        host: at.host,
+        port: at.port,
+        rack: at.rack,
+    });
 }
 
 /// The parameters of a request, without its partitions (Kafka: `FetchParams`).
@@ -180,7 +194,8 @@ struct FetchParams {
     read_committed: bool,
     /// The id and the broker epoch of the follower that fetches; `None` for a client.
     follower: Option<(i32, i64)>,
-    /// A tool that compares replicas. It reads up to the log end offset of any replica (`FetchRequest.DEBUGGING_CONSUMER_ID`).
+    /// A tool that compares replicas. It reads up to the log end offset of any replica
+    /// (`FetchRequest.DEBUGGING_CONSUMER_ID`).
     is_debugging_consumer: bool,
     may_read_from_follower: bool,
     /// The consumer's rack, if it sends one.
@@ -220,15 +235,21 @@ impl PartitionReads {
 
 impl FetchParams {
     fn new(request: &FetchRequest, context: &RequestContext, rights: Rights) -> Self {
-        // Limit the response to the burst that the client's quota allows. A larger response would be followed by a very long pause.
-        let burst = context.quota(QuotaType::Fetch).map_or(usize::MAX, |quota| quota.burst() as usize);
+        // Limit the response to the burst that the client's quota allows. A larger response would
+        // be followed by a very long pause.
+        let burst =
+            context.quota(QuotaType::Fetch).map_or(usize::MAX, |quota| quota.burst() as usize);
         let replica_id = replica_id(request, context);
         Self {
             by_id: context.version() >= TOPIC_ID_VERSION,
-            max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES).min(burst),
+            max_bytes: usize::try_from(request.max_bytes)
+                .unwrap_or(0)
+                .min(FETCH_MAX_BYTES)
+                .min(burst),
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(burst),
             read_committed: request.isolation_level == READ_COMMITTED,
-            follower: (replica_id >= 0).then_some((replica_id, request.replica_state.replica_epoch)),
+            follower: (replica_id >= 0)
+                .then_some((replica_id, request.replica_state.replica_epoch)),
             is_debugging_consumer: replica_id == DEBUGGING_CONSUMER,
             may_read_from_follower: replica_id == DEBUGGING_CONSUMER
                 || (replica_id < 0 && context.version() >= FOLLOWER_READ_VERSION),
@@ -245,14 +266,20 @@ impl FetchParams {
     fn record_in_journal(&self, partitions: &CachedPartitions, reads: &[PartitionRead]) {
         let Some(recorder) = &self.recorder else { return };
         for ((_, cached), PartitionRead { data, .. }) in partitions.due().zip(reads) {
-            let (Ok(partition), from) = (&cached.partition, cached.requested.fetch_offset) else { continue };
+            let (Ok(partition), from) = (&cached.partition, cached.requested.fetch_offset) else {
+                continue;
+            };
             if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE {
                 recorder.record(ClientAction::PositionLookup);
             } else if data.error_code.is_ok() && data.diverging_epoch.end_offset < 0 {
-                let last =
-                    RecordBatches::new(data.records.clone().unwrap_or_default()).map_while(Result::ok).last();
+                let last = RecordBatches::new(data.records.clone().unwrap_or_default())
+                    .map_while(Result::ok)
+                    .last();
                 recorder.record_fetch(SeenFetch {
-                    partition: JournalPartition { topic: partition.topic_id(), number: data.partition_index },
+                    partition: JournalPartition {
+                        topic: partition.topic_id(),
+                        number: data.partition_index,
+                    },
                     from,
                     to: last.map_or(from, |batch| batch.header().next_offset()),
                     reads_committed: self.read_committed,
@@ -264,7 +291,8 @@ impl FetchParams {
     fn count_bytes(&self, response: &FetchResponse) {
         let metadata = &self.broker.metadata_cache;
         for topic in &response.responses {
-            let bytes: usize = topic.partitions.iter().flat_map(|data| &data.records).map(Bytes::len).sum();
+            let bytes: usize =
+                topic.partitions.iter().flat_map(|data| &data.records).map(Bytes::len).sum();
             let id = if self.by_id {
                 Some(topic.topic_id)
             } else {
@@ -304,7 +332,8 @@ impl FetchParams {
         }
     }
 
-    /// Reads at once. If that is less than `min_bytes`, waits for more data or for the deadline, and reads again.
+    /// Reads at once. If that is less than `min_bytes`, waits for more data or for the deadline,
+    /// and reads again.
     async fn wait_and_read(
         self: &Arc<Self>,
         partitions: &mut CachedPartitions,
@@ -318,7 +347,8 @@ impl FetchParams {
             partitions.record_progress(is_follower);
             let result = self.read(partitions, is_first_read).await?;
             is_first_read = false;
-            if self.replicas.is_stopping() || result.must_respond || result.bytes >= self.min_bytes {
+            if self.replicas.is_stopping() || result.must_respond || result.bytes >= self.min_bytes
+            {
                 return Ok(result);
             }
             if result.bytes == 0 {
@@ -327,13 +357,17 @@ impl FetchParams {
             let missing = (self.min_bytes - result.bytes) as u64;
             // Free the memory while this request waits.
             drop(result);
-            if timeout_at(deadline, partitions.wait_for_changes(missing, is_follower, &find)).await.is_err() {
+            if timeout_at(deadline, partitions.wait_for_changes(missing, is_follower, &find))
+                .await
+                .is_err()
+            {
                 return self.read(partitions, false).await;
             }
         }
     }
 
-    /// Reads the partitions that are due. Repeats it with reserved memory if the first batch did not fit (KIP-74).
+    /// Reads the partitions that are due. Repeats it with reserved memory if the first batch did
+    /// not fit (KIP-74).
     async fn read(
         self: &Arc<Self>,
         partitions: &mut CachedPartitions,
@@ -343,7 +377,8 @@ impl FetchParams {
         loop {
             let result = self.read_on_suitable_thread(partitions, is_first_read, reserved).await?;
             let Some(bytes) = result.first_batch_bytes_needed else { return Ok(result) };
-            // Free all memory before waiting for more: two waiting requests could block each other otherwise.
+            // Free all memory before waiting for more: two waiting requests could block each other
+            // otherwise.
             drop(result);
             reserved = Some(self.broker.fetch_memory.reserve(bytes).await);
         }
@@ -359,9 +394,10 @@ impl FetchParams {
         if is_small_read(partitions) {
             return Ok(self.read_due(partitions, is_first_read, reserved));
         }
-        // Followers need no permit: they are few, and producers wait for them. But on a listener that clients use, any client could fetch
-        // as a follower.
-        let needs_permit = self.follower.is_none() || self.broker.config.is_for_clients(&self.listener);
+        // Followers need no permit: they are few, and producers wait for them. But on a listener
+        // that clients use, any client could fetch as a follower.
+        let needs_permit =
+            self.follower.is_none() || self.broker.config.is_for_clients(&self.listener);
         let permit = match needs_permit {
             true => self.broker.large_reads.clone().acquire_owned().await.ok(),
             false => None,
@@ -378,8 +414,8 @@ impl FetchParams {
         Ok(result.1)
     }
 
-    /// Reads the partitions that are due. Only the first read of a request records the follower's fetch offset: a repeated read later would
-    /// move it back. Blocking.
+    /// Reads the partitions that are due. Only the first read of a request records the follower's
+    /// fetch offset: a repeated read later would move it back. Blocking.
     fn read_due(
         &self,
         partitions: &CachedPartitions,
@@ -408,7 +444,8 @@ impl FetchParams {
         let requested = &cached.requested;
         let partition = match &cached.partition {
             Ok(partition) => partition,
-            // Kafka resolves a topic id only once in a session, so it reports a deleted topic as it would by name.
+            // Kafka resolves a topic id only once in a session, so it reports a deleted topic as it
+            // would by name.
             Err(ErrorCode::UNKNOWN_TOPIC_ID) if cached.was_found() && self.follower.is_none() => {
                 return refused(requested, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, result);
             }
@@ -422,15 +459,20 @@ impl FetchParams {
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE)
             }
             role if mocked.read_replica == Some(self.broker.config.node_id) => role,
-            Ok(Role::Follower(_)) if !self.may_read_from_follower => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            Ok(Role::Follower(_)) if !self.may_read_from_follower => {
+                Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+            }
             role => role,
         };
         let role = match role {
             Ok(role) => role,
             // This broker may have stopped serving the partition since the lookup.
             Err(code) => {
-                let code =
-                    self.broker.missing_replica_error(&partition.name().topic, requested.partition, code);
+                let code = self.broker.missing_replica_error(
+                    &partition.name().topic,
+                    requested.partition,
+                    code,
+                );
                 return refused(requested, code, result);
             }
         };
@@ -448,7 +490,9 @@ impl FetchParams {
         if self.follower.is_none() && requested.last_fetched_epoch > partition.leader_epoch() {
             return refused(requested, ErrorCode::OFFSET_OUT_OF_RANGE, result);
         }
-        if let Some(end) = partition.diverging_epoch(requested.last_fetched_epoch, requested.fetch_offset) {
+        if let Some(end) =
+            partition.diverging_epoch(requested.last_fetched_epoch, requested.fetch_offset)
+        {
             if let Err(code) = view.check() {
                 return refused(requested, code, result);
             }
@@ -464,7 +508,8 @@ impl FetchParams {
             return data;
         }
         let is_held = self.is_replication_held(partition);
-        let bound = if is_held { requested.fetch_offset } else { self.max_offset(partition, &data) };
+        let bound =
+            if is_held { requested.fetch_offset } else { self.max_offset(partition, &data) };
         let read = self.read_records(partition, &view.log, requested, bound, result);
         if let Ok(read) = &read
             && self.read_committed
@@ -483,7 +528,9 @@ impl FetchParams {
             Ok(FetchData { records, has_later_segment, .. }) => {
                 result.must_respond |= has_later_segment && !records.is_empty();
                 if let Some(follower) = self.follower {
-                    if let Err(code) = self.check_follower(partition, requested, follower, is_first_read) {
+                    if let Err(code) =
+                        self.check_follower(partition, requested, follower, is_first_read)
+                    {
                         return refused(requested, code, result);
                     }
                     data.high_watermark = partition.high_watermark();
@@ -511,9 +558,12 @@ impl FetchParams {
     fn mocked(&self, partition: &Partition, requested: &FetchPartition) -> MockedPartition {
         match self.follower {
             Some(_) => MockedPartition::default(),
-            None => {
-                self.broker.faults.intercepts.partitions.get(&partition.name().topic, requested.partition)
-            }
+            None => self
+                .broker
+                .faults
+                .intercepts
+                .partitions
+                .get(&partition.name().topic, requested.partition),
         }
     }
 
@@ -521,7 +571,8 @@ impl FetchParams {
     fn is_replication_held(&self, partition: &Partition) -> bool {
         let (mocked, name) = (&self.broker.faults.intercepts.partitions, partition.name());
         self.follower.is_some()
-            && mocked.get(&name.topic, name.partition).unreplicated_on == Some(self.broker.config.node_id)
+            && mocked.get(&name.topic, name.partition).unreplicated_on
+                == Some(self.broker.config.node_id)
     }
 
     /// The offset up to which the client may read.
@@ -548,8 +599,8 @@ impl FetchParams {
             && self.follower.is_none_or(|(replica, _)| partition.is_in_sync(replica))
     }
 
-    /// Reads up to the limits of the request and, for a client, of the free memory. The first batch of a response is always returned whole,
-    /// whatever its size.
+    /// Reads up to the limits of the request and, for a client, of the free memory. The first batch
+    /// of a response is always returned whole, whatever its size.
     fn read_records(
         &self,
         partition: &Partition,
@@ -567,7 +618,8 @@ impl FetchParams {
                 .available(partition.name(), || self.replicas.now())
                 .filter(|_| !partition.is_in_sync(follower));
             let limit = allowed.map_or(limit, |allowed| allowed.min(limit));
-            let read = log.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
+            let read =
+                log.read(requested.fetch_offset, limit, bound, first && allowed != Some(0))?;
             if allowed.is_some() {
                 quota.record(read.records.len());
             }
@@ -579,9 +631,12 @@ impl FetchParams {
         if first && read.first_batch_bytes > reservation.bytes() {
             let first_batch_bytes_needed = read.first_batch_bytes;
             drop(reservation);
-            let reserved =
-                result.reserved.take().filter(|reserved| reserved.bytes() >= first_batch_bytes_needed);
-            let Some(reserved) = reserved.or_else(|| memory.try_reserve(first_batch_bytes_needed)) else {
+            let reserved = result
+                .reserved
+                .take()
+                .filter(|reserved| reserved.bytes() >= first_batch_bytes_needed);
+            let Some(reserved) = reserved.or_else(|| memory.try_reserve(first_batch_bytes_needed))
+            else {
                 result.first_batch_bytes_needed = Some(first_batch_bytes_needed);
                 return Ok(read);
             };
@@ -593,8 +648,8 @@ impl FetchParams {
         Ok(read)
     }
 
-    /// Checks that the leader epoch has not changed while records were read for a follower. The first read of a request also records the
-    /// follower's fetch offset.
+    /// Checks that the leader epoch has not changed while records were read for a follower. The
+    /// first read of a request also records the follower's fetch offset.
     fn check_follower(
         &self,
         partition: &Partition,
@@ -612,15 +667,21 @@ impl FetchParams {
         Ok(())
     }
 
-    /// An in-sync follower in the consumer's rack, if this broker is in another rack and the consumer can reach the follower (Kafka:
-    /// `ReplicaManager.findPreferredReadReplica`).
-    fn find_preferred_read_replica(&self, partition: &Partition, requested: &FetchPartition) -> Option<i32> {
+    /// An in-sync follower in the consumer's rack, if this broker is in another rack and the
+    /// consumer can reach the follower (Kafka: `ReplicaManager.findPreferredReadReplica`).
+    fn find_preferred_read_replica(
+        &self,
+        partition: &Partition,
+        requested: &FetchPartition,
+    ) -> Option<i32> {
         let config = &self.broker.config;
         if let Some(id) = self.mocked(partition, requested).read_replica {
             return (id != config.node_id && partition.is_in_sync(id)).then_some(id);
         }
         let rack = self.rack.as_ref()?;
-        if config.replica_selector != ReplicaSelector::RackAware || config.rack.as_ref() == Some(rack) {
+        if config.replica_selector != ReplicaSelector::RackAware
+            || config.rack.as_ref() == Some(rack)
+        {
             return None;
         }
         let snapshot = self.broker.metadata_cache.load();
@@ -637,7 +698,9 @@ fn is_small_read(partitions: &CachedPartitions) -> bool {
     let mut reservation = SMALL_READ_BYTES;
     for (_, CachedPartition { requested, partition, .. }) in partitions.due() {
         let Ok(partition) = partition else { continue };
-        let Some(there) = partition.reader().recent_bytes_from(requested.fetch_offset) else { return false };
+        let Some(there) = partition.reader().recent_bytes_from(requested.fetch_offset) else {
+            return false;
+        };
         let wanted = there.min(u64::try_from(requested.partition_max_bytes).unwrap_or(0));
         let Some(rest) = reservation.checked_sub(wanted) else { return false };
         reservation = rest;
@@ -645,7 +708,8 @@ fn is_small_read(partitions: &CachedPartitions) -> bool {
     true
 }
 
-/// The high watermark and the log start offset that the follower knows, from its request or from the last response.
+/// The high watermark and the log start offset that the follower knows, from its request or from
+/// the last response.
 fn known_to_follower(cached: &CachedPartition) -> (i64, i64) {
     let requested = &cached.requested;
     match &cached.last_response {
@@ -657,7 +721,11 @@ fn known_to_follower(cached: &CachedPartition) -> (i64, i64) {
     }
 }
 
-fn refused(requested: &FetchPartition, error_code: ErrorCode, result: &mut PartitionReads) -> PartitionData {
+fn refused(
+    requested: &FetchPartition,
+    error_code: ErrorCode,
+    result: &mut PartitionReads,
+) -> PartitionData {
     result.must_respond = true;
     let is_before_read = matches!(
         error_code,
@@ -690,7 +758,8 @@ fn error_response(request: &FetchRequest, code: ErrorCode) -> FetchResponse {
             ..Default::default()
         }),
     });
-    // A request within a session may contain no partitions, so the error then goes into the top-level field.
+    // A request within a session may contain no partitions, so the error then goes into the
+    // top-level field.
     let error_code = if responses.is_empty() { code } else { ErrorCode::NONE };
     FetchResponse { error_code, responses, ..Default::default() }
 }

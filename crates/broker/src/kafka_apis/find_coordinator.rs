@@ -1,7 +1,8 @@
 //! FindCoordinator (key 10), versions 0 to 6.
 //!
-//! The coordinator is the leader of the key's partition of `__consumer_offsets`, `__transaction_state` or `__share_group_state`. The first
-//! request creates that topic. An unknown key type gets INVALID_REQUEST, because clients would repeat a retriable error without end.
+//! The coordinator is the leader of the key's partition of `__consumer_offsets`,
+//! `__transaction_state` or `__share_group_state`. The first request creates that topic. An unknown
+//! key type gets INVALID_REQUEST, because clients would repeat a retriable error without end.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
@@ -28,8 +29,11 @@ async fn handle(
 ) -> FindCoordinatorResponse {
     let missing = topic_of(request.key_type, context.version())
         .filter(|topic| context.broker.metadata_cache.load().topic(topic).is_none());
-    let keys =
-        if context.version() >= 4 { &request.coordinator_keys } else { std::slice::from_ref(&request.key) };
+    let keys = if context.version() >= 4 {
+        &request.coordinator_keys
+    } else {
+        std::slice::from_ref(&request.key)
+    };
     let is_allowed = |key: &String| {
         let (operation, resource) = needed_right(key, request.key_type);
         rights.allows(operation, resource)
@@ -111,7 +115,8 @@ fn find(context: &RequestContext, rights: &Rights, key: String, key_type: i8) ->
     };
     let snapshot = context.broker.metadata_cache.load();
     let leader = partition.and_then(|partition| snapshot.leader(topic, partition));
-    let endpoint = leader.and_then(|broker| Some((broker.id, broker.endpoint(&context.session.listener)?)));
+    let endpoint =
+        leader.and_then(|broker| Some((broker.id, broker.endpoint(&context.session.listener)?)));
     match endpoint {
         Some((node_id, endpoint)) => Coordinator {
             key,

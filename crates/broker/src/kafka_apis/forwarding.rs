@@ -1,7 +1,9 @@
-//! Forwards admin requests to the controller (KIP-590), so that a client can send them to any broker.
+//! Forwards admin requests to the controller (KIP-590), so that a client can send them to any
+//! broker.
 //!
-//! The broker that has the client's connection checks its permissions and its quotas, and forwards only the parts that have passed. The
-//! controller trusts other brokers, so unlike in Kafka, the request needs no envelope with the client's principal.
+//! The broker that has the client's connection checks its permissions and its quotas, and forwards
+//! only the parts that have passed. The controller trusts other brokers, so unlike in Kafka, the
+//! request needs no envelope with the client's principal.
 
 use std::time::Duration;
 
@@ -16,8 +18,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 impl RequestContext {
     /// Like [`forward`](Self::forward), for a request with a timeout.
     ///
-    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops a request whose timeout has expired
-    /// before it starts to work on it, so such a request changes nothing.
+    /// With ZooKeeper, a timeout of 0 meant "do not wait for the result". Today's controller drops
+    /// a request whose timeout has expired before it starts to work on it, so such a request
+    /// changes nothing.
     pub(super) async fn forward_in_time<R: Request<Response: Response>>(
         &self,
         request: &R,
@@ -32,15 +35,17 @@ impl RequestContext {
 
     /// Returns the controller's response, or `None` if this broker must handle the request itself.
     ///
-    /// During a failover, the request is sent again to the next controller. As in Kafka, a creation can then end in TOPIC_ALREADY_EXISTS
-    /// if the former controller has saved it. Without any response in time, all parts get REQUEST_TIMED_OUT from `error_response`.
+    /// During a failover, the request is sent again to the next controller. As in Kafka, a creation
+    /// can then end in TOPIC_ALREADY_EXISTS if the former controller has saved it. Without any
+    /// response in time, all parts get REQUEST_TIMED_OUT from `error_response`.
     pub(super) async fn forward<R: Request<Response: Response>>(
         &self,
         request: &R,
         error_response: fn(&R, ErrorCode) -> R::Response,
     ) -> Option<R::Response> {
         let controller = &self.broker.controller;
-        // Two brokers that take each other for the controller must not pass a request back and forth.
+        // Two brokers that take each other for the controller must not pass a request back and
+        // forth.
         if self.session.is_broker || controller.is_alone() {
             return None;
         }

@@ -1,8 +1,11 @@
 //! GetTelemetrySubscriptions (key 71), version 0.
 //!
-//! Unlike Kafka, the broker asks for totals instead of deltas: a lost push then loses nothing, and Prometheus needs totals.
+//! Unlike Kafka, the broker asks for totals instead of deltas: a lost push then loses nothing, and
+//! Prometheus needs totals.
 
-use milena_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
+use milena_protocol::messages::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
+};
 use milena_protocol::records::Compression;
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -10,7 +13,8 @@ use super::{ApiRow, RequestContext, row};
 use crate::configs::ClientSubscription;
 use crate::tasks::random_uuid;
 
-pub(super) const API: ApiRow = row!(GetTelemetrySubscriptionsRequest, 0..=0, blocking, [anyone], error_code);
+pub(super) const API: ApiRow =
+    row!(GetTelemetrySubscriptionsRequest, 0..=0, blocking, [anyone], error_code);
 
 /// In Kafka's order of preference.
 const CODECS: [Compression; 4] =
@@ -21,10 +25,15 @@ fn handle(
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
     let broker = &context.broker;
-    let id = Some(request.client_instance_id).filter(|id| !id.is_zero()).unwrap_or_else(random_uuid);
+    let id =
+        Some(request.client_instance_id).filter(|id| !id.is_zero()).unwrap_or_else(random_uuid);
     let subscription = subscription_of(context, id);
     let allowed = match broker.config.telemetry_receiver {
-        Some(_) => broker.counters.clients.lock().subscribe(id, &subscription, broker.replica_manager.now()),
+        Some(_) => broker.counters.clients.lock().subscribe(
+            id,
+            &subscription,
+            broker.replica_manager.now(),
+        ),
         None => Err(ErrorCode::UNSUPPORTED_VERSION),
     };
     if let Err(error_code) = allowed {

@@ -20,7 +20,12 @@ async fn handle(context: RequestContext, request: HeartbeatRequest) -> Result<Re
         supports_member_epochs: false,
     };
     if let Some(recorder) = context.recorder() {
-        recorder.record_member(&member.group_id, &member.member_id, None, member.instance_id.is_none());
+        recorder.record_member(
+            &member.group_id,
+            &member.member_id,
+            None,
+            member.instance_id.is_none(),
+        );
     }
     let response = context.broker.groups.heartbeat(member).await;
     Ok(context.reply_later(async move {

@@ -1,7 +1,9 @@
-//! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers forward that part of the request.
-//! They authorize it first, with the principal and the address of the client.
+//! IncrementalAlterConfigs (key 44), versions 0 and 1. The controller changes topics; other brokers
+//! forward that part of the request. They authorize it first, with the principal and the address of
+//! the client.
 //!
-//! Any broker changes groups, client metrics and the defaults of brokers. Only a broker itself changes its own settings and loggers.
+//! Any broker changes groups, client metrics and the defaults of brokers. Only a broker itself
+//! changes its own settings and loggers.
 
 use std::sync::Arc;
 
@@ -15,14 +17,16 @@ use super::config_helper::{ConfigTarget, warn_of_ignored_changes};
 use super::{ApiRow, RequestContext, each, error_fields, repeated, row};
 use crate::authorizer::Rights;
 use crate::configs::{
-    DynamicSettings, GroupSetting, LOG_LEVELS, LogLevels, SettingResource, SettingScope, SettingValues,
+    DynamicSettings, GroupSetting, LOG_LEVELS, LogLevels, SettingResource, SettingScope,
+    SettingValues,
 };
 use crate::control_plane::controller::{
     ConfigChange, ConfigOp, ControllerError, apply_config_changes, refuse,
 };
 use crate::tasks::blocking;
 
-pub(super) const API: ApiRow = row!(IncrementalAlterConfigsRequest, 0..=1, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(IncrementalAlterConfigsRequest, 0..=1, waits, [rights], error_response);
 
 /// `AlterConfigOp.OpType`.
 pub(super) const SET: i8 = 0;
@@ -35,8 +39,9 @@ pub(super) async fn handle(
     request: IncrementalAlterConfigsRequest,
     rights: Rights,
 ) -> IncrementalAlterConfigsResponse {
-    let repeated =
-        repeated(request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)));
+    let repeated = repeated(
+        request.resources.iter().map(|resource| (resource.resource_type, &resource.resource_name)),
+    );
     let check = |resource: &AlterConfigsResource| {
         let named = (resource.resource_type, resource.resource_name.as_str());
         if repeated.contains(&(resource.resource_type, &resource.resource_name)) {
@@ -57,11 +62,15 @@ pub(super) async fn handle(
     for (index, resource) in request.resources.iter().enumerate() {
         match check(resource) {
             Ok((ConfigTarget::Topic, changes)) => topics.push((index, (resource.clone(), changes))),
-            Ok((ConfigTarget::Named(resource), changes)) => named.push((index, (resource, changes))),
+            Ok((ConfigTarget::Named(resource), changes)) => {
+                named.push((index, (resource, changes)))
+            }
             Ok((ConfigTarget::Broker(id), changes)) => {
                 results[index] = alter_broker(context, id, changes, validate_only).await;
             }
-            Ok((ConfigTarget::Loggers, changes)) => results[index] = alter_loggers(changes, validate_only),
+            Ok((ConfigTarget::Loggers, changes)) => {
+                results[index] = alter_loggers(changes, validate_only)
+            }
             Err(error) => results[index] = Err(error),
         }
     }
@@ -83,8 +92,11 @@ pub(super) async fn handle(
             );
         }
     }
-    let responses =
-        request.resources.iter().zip(results).map(|(resource, result)| to_response(resource, result));
+    let responses = request
+        .resources
+        .iter()
+        .zip(results)
+        .map(|(resource, result)| to_response(resource, result));
     IncrementalAlterConfigsResponse { responses: responses.collect(), ..Default::default() }
 }
 
@@ -127,7 +139,9 @@ async fn alter_topics(
     };
     Ok(each(&response.responses, |topic| match topic.error_code {
         ErrorCode::NONE => Ok(()),
-        code => Err(ControllerError { code, message: topic.error_message.clone().unwrap_or_default() }),
+        code => {
+            Err(ControllerError { code, message: topic.error_message.clone().unwrap_or_default() })
+        }
     }))
 }
 
@@ -168,11 +182,16 @@ async fn alter_named(
 fn validate_subscription(values: &SettingValues) -> AlterResult {
     values.iter().try_for_each(|(name, value)| {
         let unknown = || {
-            format!("Unknown client metrics configuration {name:.200}: use metrics, interval.ms or match.")
+            format!(
+                "Unknown client metrics configuration {name:.200}: use metrics, interval.ms or \
+                match."
+            )
         };
-        let checked = SettingScope::ClientMetrics.check(name, value).unwrap_or_else(|| Err(unknown()));
+        let checked =
+            SettingScope::ClientMetrics.check(name, value).unwrap_or_else(|| Err(unknown()));
         // These are Kafka's codes.
-        let code = if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
+        let code =
+            if name == "match" { ErrorCode::INVALID_CONFIG } else { ErrorCode::INVALID_REQUEST };
         checked.or_else(|message| refuse(code, message))
     })
 }
@@ -208,7 +227,8 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
                 return refuse(
                     ErrorCode::INVALID_REQUEST,
                     format!(
-                        "Unknown operation {other} for {}: use 0 (SET), 1 (DELETE), 2 (APPEND) or 3 (SUBTRACT).",
+                        "Unknown operation {other} for {}: use 0 (SET), 1 (DELETE), 2 (APPEND) or \
+                         3 (SUBTRACT).",
                         config.name
                     ),
                 );
@@ -219,7 +239,10 @@ fn changes(resource: &AlterConfigsResource) -> Result<Vec<ConfigChange>, Control
     Ok(changes)
 }
 
-fn to_response(resource: &AlterConfigsResource, result: AlterResult) -> AlterConfigsResourceResponse {
+fn to_response(
+    resource: &AlterConfigsResource,
+    result: AlterResult,
+) -> AlterConfigsResourceResponse {
     let (error_code, error_message) = error_fields(&result);
     AlterConfigsResourceResponse {
         error_code,

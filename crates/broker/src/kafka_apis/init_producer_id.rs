@@ -1,7 +1,8 @@
 //! InitProducerId (key 22), versions 0 to 6.
 //!
-//! Without a transactional id, any broker returns a new producer id with epoch 0. With one, its coordinator returns the next epoch.
-//! Version 6 (KIP-939) is unstable in Kafka, so ApiVersions lists it only with transaction.two.phase.commit.enable.
+//! Without a transactional id, any broker returns a new producer id with epoch 0. With one, its
+//! coordinator returns the next epoch. Version 6 (KIP-939) is unstable in Kafka, so ApiVersions
+//! lists it only with transaction.two.phase.commit.enable.
 
 use milena_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use milena_protocol::{ErrorCode, VersionRange};
@@ -25,7 +26,9 @@ async fn handle(
 ) -> InitProducerIdResponse {
     let (error_code, producer, ongoing) = match init_producer(context, &request, &rights).await {
         Ok(InitializedProducer { producer, ongoing }) => (ErrorCode::NONE, producer, ongoing),
-        Err(error) => (context.fit_fenced_error(error, FENCED_VERSION), ProducerInstance::NONE, None),
+        Err(error) => {
+            (context.fit_fenced_error(error, FENCED_VERSION), ProducerInstance::NONE, None)
+        }
     };
     let ongoing = ongoing.unwrap_or(ProducerInstance::NONE);
     InitProducerIdResponse {
@@ -58,7 +61,9 @@ async fn init_producer(
     if request.enable2_pc {
         rights.authorize(AclOperation::TwoPhaseCommit, Resource::TransactionalId(id))?;
     }
-    if (request.enable2_pc || request.keep_prepared_txn) && !broker.config.transactions.two_phase_commit {
+    if (request.enable2_pc || request.keep_prepared_txn)
+        && !broker.config.transactions.two_phase_commit
+    {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
 

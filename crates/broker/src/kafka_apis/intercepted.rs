@@ -1,4 +1,5 @@
-//! Applies the intercepts of [`EmbeddedCluster::intercept`](crate::EmbeddedCluster::intercept) to requests.
+//! Applies the intercepts of [`EmbeddedCluster::intercept`](crate::EmbeddedCluster::intercept) to
+//! requests.
 
 use std::fmt::Display;
 
@@ -17,7 +18,8 @@ pub(super) async fn serve(
     context: RequestContext,
     mut body: Decoder,
 ) -> Result<Reply, CloseReason> {
-    let call = InterceptedCall { version: context.version(), correlation_id: context.head.correlation_id };
+    let call =
+        InterceptedCall { version: context.version(), correlation_id: context.head.correlation_id };
     match intercepted.action.clone() {
         Action::Delay(by) => {
             tokio::select! {
@@ -28,7 +30,8 @@ pub(super) async fn serve(
         }
         Action::LoseRequest => Ok(never()),
         Action::LoseResponse => Ok(match (row.serve)(context, body).await? {
-            // These requests are handled while the response is awaited, so await it, and then send nothing.
+            // These requests are handled while the response is awaited, so await it, and then send
+            // nothing.
             Reply::Later(later) => Reply::Later(Box::pin(async move {
                 later.await?;
                 std::future::pending().await
@@ -41,11 +44,17 @@ pub(super) async fn serve(
         }),
         Action::Disconnect => Err(injected()),
         Action::DisconnectAfterHandling => match (row.serve)(context, body).await? {
-            Reply::Later(later) => Ok(Reply::Later(Box::pin(async { later.await.and(Err(injected())) }))),
-            Reply::InTurn(later) => Ok(Reply::InTurn(Box::pin(async { later.await.and(Err(injected())) }))),
+            Reply::Later(later) => {
+                Ok(Reply::Later(Box::pin(async { later.await.and(Err(injected())) })))
+            }
+            Reply::InTurn(later) => {
+                Ok(Reply::InTurn(Box::pin(async { later.await.and(Err(injected())) })))
+            }
             Reply::Now(_) => Err(injected()),
         },
-        Action::Error(code) => (row.error_response)(&mut body, call, code).map(Reply::Now).map_err(failed),
+        Action::Error(code) => {
+            (row.error_response)(&mut body, call, code).map(Reply::Now).map_err(failed)
+        }
         Action::Respond(_, respond) => respond(&mut body, call).map(Reply::Now).map_err(failed),
         Action::Change(_, change) => Ok(match (row.serve)(context, body).await? {
             Reply::Now(response) => Reply::Now(changed(&change, response, call)?),

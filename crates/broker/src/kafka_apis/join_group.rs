@@ -37,14 +37,23 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         client_host: format!("/{}", context.session.address.ip()),
         session_timeout,
         // Version 0 has no rebalance timeout.
-        rebalance_timeout: if version >= 1 { millis(request.rebalance_timeout_ms) } else { session_timeout },
+        rebalance_timeout: if version >= 1 {
+            millis(request.rebalance_timeout_ms)
+        } else {
+            session_timeout
+        },
         protocol_type: request.protocol_type,
-        protocols: request.protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect(),
+        protocols: request
+            .protocols
+            .into_iter()
+            .map(|protocol| (protocol.name, protocol.metadata))
+            .collect(),
         require_known_member: version >= KNOWN_MEMBER_VERSION,
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT_VERSION,
     };
     let member_id = join.member_id.clone();
-    // Static members and Kafka Streams stay in their group on purpose, so that a quick restart causes no rebalance.
+    // Static members and Kafka Streams stay in their group on purpose, so that a quick restart
+    // causes no rebalance.
     let is_streams = join.protocols.iter().any(|(name, _)| name == STREAMS_ASSIGNOR);
     let must_leave = join.instance_id.is_none() && !is_streams;
     let journal_entry = recorder.map(|recorder| (recorder, join.group_id.clone()));
@@ -53,7 +62,12 @@ async fn handle(context: RequestContext, request: JoinGroupRequest) -> Result<Re
         match pending.receive().await {
             Ok(JoinResult::Joined(joined)) => {
                 if let Some((recorder, group)) = journal_entry {
-                    recorder.record_member(&group, &joined.member_id, Some(session_timeout), must_leave);
+                    recorder.record_member(
+                        &group,
+                        &joined.member_id,
+                        Some(session_timeout),
+                        must_leave,
+                    );
                 }
                 response(joined, version)
             }

@@ -12,10 +12,12 @@ use crate::tasks::{BoxFuture, blocking};
 
 /// The size at which decoding and handling a request takes longer than a switch to another thread.
 const LARGE_BYTES: usize = 16 * 1024;
-/// Number of large requests that run at the same time. More would leave no processor for small requests.
+/// Number of large requests that run at the same time. More would leave no processor for small
+/// requests.
 const MAX_CONCURRENT: usize = 2;
-/// Limit for the elements of all arrays in a request. A decoded element takes up to a few hundred bytes and a few microseconds. Kafka's
-/// controller rejects more than 10,000 partitions in one request.
+/// Limit for the elements of all arrays in a request. A decoded element takes up to a few hundred
+/// bytes and a few microseconds. Kafka's controller rejects more than 10,000 partitions in one
+/// request.
 const MAX_ELEMENTS: usize = 100_000;
 
 /// Limits the large requests of one broker's clients.
@@ -29,8 +31,9 @@ impl LargeRequests {
         Self { permits: Arc::new(Semaphore::new(MAX_CONCURRENT)) }
     }
 
-    /// Whether a request is large. Also limits the number of array elements when it is decoded. Produce requests are never large here: they
-    /// consist mostly of records, which are not decoded.
+    /// Whether a request is large. Also limits the number of array elements when it is decoded.
+    /// Produce requests are never large here: they consist mostly of records, which are not
+    /// decoded.
     pub(super) fn is_large(api: ApiKey, body: &mut Decoder) -> bool {
         if body.remaining() < LARGE_BYTES {
             return false;
@@ -44,12 +47,18 @@ impl LargeRequests {
         Ok(match self.drive(serving).await?? {
             Reply::Now(response) => Reply::Now(response),
             Reply::Later(later) => Reply::Later(Box::pin(async move { self.drive(later).await? })),
-            Reply::InTurn(later) => Reply::InTurn(Box::pin(async move { self.drive(later).await? })),
+            Reply::InTurn(later) => {
+                Reply::InTurn(Box::pin(async move { self.drive(later).await? }))
+            }
         })
     }
 
-    /// Polls `work` until it is done. Each poll needs a permit and runs on a blocking thread; a pending `work` uses neither.
-    async fn drive<T: Send + 'static>(&self, mut work: BoxFuture<'static, T>) -> Result<T, CloseReason> {
+    /// Polls `work` until it is done. Each poll needs a permit and runs on a blocking thread; a
+    /// pending `work` uses neither.
+    async fn drive<T: Send + 'static>(
+        &self,
+        mut work: BoxFuture<'static, T>,
+    ) -> Result<T, CloseReason> {
         let woken = Arc::new(Woken::default());
         loop {
             // This cannot fail, because the semaphore is never closed.
@@ -60,7 +69,8 @@ impl LargeRequests {
                 let polled = work.as_mut().poll(&mut Context::from_waker(&waker));
                 (polled, work)
             });
-            let (polled, rest) = step.await.map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
+            let (polled, rest) =
+                step.await.map_err(|_| CloseReason("the broker is stopping".to_owned()))?;
             match polled {
                 Poll::Ready(done) => return Ok(done),
                 Poll::Pending => work = rest,
@@ -110,7 +120,9 @@ mod tests {
         for _ in 0..2 * MAX_CONCURRENT {
             let (release, released) = oneshot::channel::<()>();
             let requests = requests.clone();
-            waiting.push(tokio::spawn(async move { requests.drive(Box::pin(released)).await.unwrap() }));
+            waiting.push(tokio::spawn(
+                async move { requests.drive(Box::pin(released)).await.unwrap() },
+            ));
             releases.push(release);
         }
         assert_eq!(requests.drive(Box::pin(async { 7 })).await.unwrap(), 7);

@@ -1,4 +1,5 @@
-//! The current leaders of partitions that this broker does not lead, for produce and fetch responses (KIP-951).
+//! The current leaders of partitions that this broker does not lead, for produce and fetch
+//! responses (KIP-951).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use super::RequestContext;
 use crate::metadata_cache::NO_LEADER;
 
 /// The errors after which the client needs the current leader.
-const LEADER_MOVED: [ErrorCode; 2] = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
+const LEADER_MOVED: [ErrorCode; 2] =
+    [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
 
 /// Collects the leaders for one response.
 pub(super) struct LeaderHints<'a> {
@@ -31,8 +33,9 @@ impl<'a> LeaderHints<'a> {
         Self { context, endpoints: BTreeMap::new() }
     }
 
-    /// The leader and the leader epoch of a partition, if `error` says that another broker is the leader. They come from this broker's
-    /// replica, which has the newest state, or else from the metadata cache.
+    /// The leader and the leader epoch of a partition, if `error` says that another broker is the
+    /// leader. They come from this broker's replica, which has the newest state, or else from the
+    /// metadata cache.
     pub(super) fn leader(
         &mut self,
         error: ErrorCode,
@@ -50,7 +53,8 @@ impl<'a> LeaderHints<'a> {
         };
         let hosted = broker.replica_manager.partition(&topic, partition);
         let (id, epoch) = hosted.ok().map(|partition| partition.leader()).or_else(cached)?;
-        // Use the listener that the request arrived on. The leader might not have a listener with that name.
+        // Use the listener that the request arrived on. The leader might not have a listener with
+        // that name.
         let leader = snapshot.broker(id).filter(|_| id != NO_LEADER);
         self.endpoints.extend(leader.and_then(|leader| {
             let endpoint = leader.endpoint(&self.context.session.listener)?;
@@ -60,7 +64,8 @@ impl<'a> LeaderHints<'a> {
         Some((id, epoch))
     }
 
-    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader and leader epoch or (−1, −1).
+    /// Groups results by topic id. `build` gets the partition's number, its result, and its leader
+    /// and leader epoch or (−1, −1).
     pub(super) fn by_topic<T, P, const N: usize>(
         &mut self,
         results: impl IntoIterator<Item = ((Uuid, i32), T)>,
@@ -72,7 +77,11 @@ impl<'a> LeaderHints<'a> {
             let leader = errors(&result)
                 .into_iter()
                 .find_map(|error| self.leader(error, || context.topic_name(id).ok(), number));
-            topics.entry(id).or_default().push(build(number, result, leader.unwrap_or((NO_LEADER, -1))));
+            topics.entry(id).or_default().push(build(
+                number,
+                result,
+                leader.unwrap_or((NO_LEADER, -1)),
+            ));
         }
         topics
     }

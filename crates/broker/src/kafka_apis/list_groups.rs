@@ -12,7 +12,11 @@ use crate::authorizer::{Resource, Rights};
 
 pub(super) const API: ApiRow = row!(ListGroupsRequest, 0..=5, waits, [rights], error_code);
 
-async fn handle(context: &RequestContext, request: ListGroupsRequest, rights: Rights) -> ListGroupsResponse {
+async fn handle(
+    context: &RequestContext,
+    request: ListGroupsRequest,
+    rights: Rights,
+) -> ListGroupsResponse {
     let wanted = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(value))
     };
@@ -21,10 +25,13 @@ async fn handle(context: &RequestContext, request: ListGroupsRequest, rights: Ri
         Err(code) => (code, Vec::new()),
     };
     if !rights.allows(AclOperation::Describe, Resource::Cluster) {
-        groups.retain(|group| rights.allows(AclOperation::Describe, Resource::Group(&group.group_id)));
+        groups.retain(|group| {
+            rights.allows(AclOperation::Describe, Resource::Group(&group.group_id))
+        });
     }
     let wanted = groups.into_iter().filter(|group| {
-        wanted(&request.states_filter, group.state) && wanted(&request.types_filter, group.group_type)
+        wanted(&request.states_filter, group.state)
+            && wanted(&request.types_filter, group.group_type)
     });
     let listed = wanted.map(|group| ListedGroup {
         group_id: group.group_id,

@@ -1,8 +1,9 @@
 //! ListOffsets (key 2), versions 1 to 11.
 //!
-//! Supported timestamps: latest (−1), earliest (−2), the record with the largest timestamp (−3, from version 7), earliest local (−4, from
-//! version 8), or a time: the first record at or after it. Tiered storage is not supported: latest tiered (−5, from version 9) and earliest
-//! pending upload (−6, from version 11) return no offset, like Kafka without tiered storage.
+//! Supported timestamps: latest (−1), earliest (−2), the record with the largest timestamp (−3,
+//! from version 7), earliest local (−4, from version 8), or a time: the first record at or after
+//! it. Tiered storage is not supported: latest tiered (−5, from version 9) and earliest pending
+//! upload (−6, from version 11) return no offset, like Kafka without tiered storage.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::list_offsets_response::{
@@ -35,7 +36,11 @@ const OFFSET_NOT_AVAILABLE_VERSION: i16 = 5;
 const UNKNOWN: i64 = -1;
 
 /// Call it on a blocking thread: the search for a timestamp may read and decompress a batch.
-fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights) -> ListOffsetsResponse {
+fn handle(
+    context: &RequestContext,
+    request: ListOffsetsRequest,
+    rights: Rights,
+) -> ListOffsetsResponse {
     if !(READ_UNCOMMITTED..=READ_COMMITTED).contains(&request.isolation_level)
         && request.topics.iter().any(|topic| rights.can_describe_topic(&topic.name))
     {
@@ -47,13 +52,15 @@ fn handle(context: &RequestContext, request: ListOffsetsRequest, rights: Rights)
         READ_COMMITTED => Reader::Committed,
         _ => Reader::Uncommitted,
     };
-    // Reject partitions that are listed twice, as Kafka does. Otherwise one request could decompress the same batch 100,000 times.
+    // Reject partitions that are listed twice, as Kafka does. Otherwise one request could
+    // decompress the same batch 100,000 times.
     let repeated = repeated(request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|requested| (requested.partition_index, topic.name.as_str()))
     }));
     let topics = request.topics.iter().map(|topic| {
-        let name =
-            rights.authorize(AclOperation::Describe, Resource::Topic(&topic.name)).map_err(ErrorCode::from);
+        let name = rights
+            .authorize(AclOperation::Describe, Resource::Topic(&topic.name))
+            .map_err(ErrorCode::from);
         let response = |requested: &ListOffsetsPartition| {
             let found = name.and_then(|name| {
                 if repeated.contains(&(requested.partition_index, name.name())) {
@@ -108,9 +115,12 @@ fn partition_offset(
         Reader::Committed => view.last_stable_offset,
         Reader::Uncommitted => view.high_watermark,
     };
-    // The new leader's high watermark may still be lower than an offset that the previous leader returned (KIP-207).
+    // The new leader's high watermark may still be lower than an offset that the previous leader
+    // returned (KIP-207).
     let asks_for_start = [EARLIEST, EARLIEST_LOCAL].contains(&requested.timestamp);
-    if client != Reader::Replica && !asks_for_start && !partition.is_known_high_watermark(view.high_watermark)
+    if client != Reader::Replica
+        && !asks_for_start
+        && !partition.is_known_high_watermark(view.high_watermark)
     {
         return Err(if context.version() >= OFFSET_NOT_AVAILABLE_VERSION {
             ErrorCode::OFFSET_NOT_AVAILABLE
@@ -143,7 +153,8 @@ fn position(offset: i64, leader_epoch: i32) -> TimestampAndOffset {
     TimestampAndOffset { timestamp: UNKNOWN, offset, leader_epoch }
 }
 
-/// The first version with a special meaning for a negative timestamp. No version supports the other negative values.
+/// The first version with a special meaning for a negative timestamp. No version supports the other
+/// negative values.
 fn first_version(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,

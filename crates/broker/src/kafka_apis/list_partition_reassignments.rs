@@ -7,7 +7,8 @@ use milena_protocol::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use milena_protocol::messages::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ListPartitionReassignmentsTopics,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    ListPartitionReassignmentsTopics,
 };
 
 use super::{ApiRow, RequestContext, each, row};
@@ -36,7 +37,8 @@ async fn handle(
         request.topics.as_ref().map(|topics| topics.iter().flat_map(partitions).collect());
     let mut topics: BTreeMap<String, Vec<OngoingPartitionReassignment>> = BTreeMap::new();
     for (name, partition_index, state) in moving {
-        if requested.as_ref().is_none_or(|requested| requested.contains(&(&*name, partition_index))) {
+        if requested.as_ref().is_none_or(|requested| requested.contains(&(&*name, partition_index)))
+        {
             topics.entry(name).or_default().push(OngoingPartitionReassignment {
                 partition_index,
                 replicas: state.replicas,
@@ -45,7 +47,8 @@ async fn handle(
             });
         }
     }
-    let topics = topics.into_iter().map(|(name, partitions)| OngoingTopicReassignment { name, partitions });
+    let topics =
+        topics.into_iter().map(|(name, partitions)| OngoingTopicReassignment { name, partitions });
     ListPartitionReassignmentsResponse { topics: topics.collect(), ..Default::default() }
 }
 
@@ -57,12 +60,12 @@ fn error_response(
     request: &ListPartitionReassignmentsRequest,
     error_code: ErrorCode,
 ) -> ListPartitionReassignmentsResponse {
-    let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| OngoingTopicReassignment {
-        name: topic.name.clone(),
-        partitions: each(&topic.partition_indexes, |&partition_index| OngoingPartitionReassignment {
-            partition_index,
-            ..Default::default()
-        }),
-    });
+    let topics =
+        each(request.topics.as_deref().unwrap_or_default(), |topic| OngoingTopicReassignment {
+            name: topic.name.clone(),
+            partitions: each(&topic.partition_indexes, |&partition_index| {
+                OngoingPartitionReassignment { partition_index, ..Default::default() }
+            }),
+        });
     ListPartitionReassignmentsResponse { error_code, topics, ..Default::default() }
 }

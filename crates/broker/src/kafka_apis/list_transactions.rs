@@ -1,6 +1,7 @@
 //! ListTransactions (key 66), versions 0 to 2.
 //!
-//! All filters are supported. Lists the transactional ids that this broker coordinates and that the client may describe.
+//! All filters are supported. Lists the transactional ids that this broker coordinates and that the
+//! client may describe.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +21,8 @@ pub(super) const API: ApiRow = row!(ListTransactionsRequest, 0..=2, waits, [righ
 /// States of Kafka that are valid filters, but that no id has here.
 const UNUSED_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-/// Matching a pattern against one long transactional id can take seconds. So matching has a thread of its own, and other large requests do
-/// not wait for it.
+/// Matching a pattern against one long transactional id can take seconds. So matching has a thread
+/// of its own, and other large requests do not wait for it.
 static MATCHING: Semaphore = Semaphore::const_new(1);
 
 async fn handle(
@@ -40,13 +41,16 @@ async fn list(
     rights: &Rights,
 ) -> Result<ListTransactionsResponse, ErrorCode> {
     let pattern = request.transactional_id_pattern.as_deref().filter(|pattern| !pattern.is_empty());
-    let pattern =
-        pattern.map(compile_pattern).transpose().map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
+    let pattern = pattern
+        .map(compile_pattern)
+        .transpose()
+        .map_err(|_| ErrorCode::INVALID_REGULAR_EXPRESSION)?;
     let states = BTreeSet::from_iter(request.state_filters);
     let producer_ids = BTreeSet::from_iter(request.producer_id_filters);
     let now_ms = context.broker.clock.now_ms();
     let is_known = |name: &str| {
-        UNUSED_STATES.contains(&name) || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)
+        UNUSED_STATES.contains(&name)
+            || TransactionStatus::ALL.map(TransactionStatus::name).contains(&name)
     };
     let unknown_state_filters = states.iter().filter(|name| !is_known(name)).cloned().collect();
     let listed = context.broker.transactions.list(move |metadata| {

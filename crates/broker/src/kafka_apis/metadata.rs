@@ -1,11 +1,12 @@
 //! Metadata (key 3), versions 0 to 13.
 //!
-//! - Returns all topics, or topics by name, or by id from version 12. Versions 10 and 11 have the id field, but no Kafka broker supports it
-//!   there.
-//! - A request that creates a topic automatically gets UNKNOWN_TOPIC_OR_PARTITION, as in Kafka. But the response waits for the creation,
-//!   so the next request finds the topic.
+//! - Returns all topics, or topics by name, or by id from version 12. Versions 10 and 11 have the
+//!   id field, but no Kafka broker supports it there.
+//! - A request that creates a topic automatically gets UNKNOWN_TOPIC_OR_PARTITION, as in Kafka. But
+//!   the response waits for the creation, so the next request finds the topic.
 //! - A client without DESCRIBE cannot find out whether a topic with some name exists.
-//! - The data comes from the metadata cache. The endpoints are those of the listener that the request arrived on.
+//! - The data comes from the metadata cache. The endpoints are those of the listener that the
+//!   request arrived on.
 //! - Never used: the top-level error code of version 13.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,17 +29,23 @@ use crate::node::auto_create::create;
 
 pub(super) const API: ApiRow = row!(MetadataRequest, 0..=13, waits, [rights], error_response);
 
-/// Limit for automatically created topics in one request. A name costs the client nothing, but a topic costs the controller work.
+/// Limit for automatically created topics in one request. A name costs the client nothing, but a
+/// topic costs the controller work.
 const MAX_AUTO_CREATED: usize = 1_000;
 
-async fn handle(context: &RequestContext, mut request: MetadataRequest, rights: Rights) -> MetadataResponse {
+async fn handle(
+    context: &RequestContext,
+    mut request: MetadataRequest,
+    rights: Rights,
+) -> MetadataResponse {
     // Kafka ignores the names in a request that also has ids.
     if let Some(topics) = &mut request.topics
         && topics.iter().any(|topic| !topic.topic_id.is_zero())
     {
         topics.retain(|topic| !topic.topic_id.is_zero());
     }
-    // The snapshot is from before the creation, so that a client which does not ask again fails here as it does on Kafka.
+    // The snapshot is from before the creation, so that a client which does not ask again fails
+    // here as it does on Kafka.
     let snapshot = context.broker.metadata_cache.snapshot();
     let create = request.allow_auto_topic_creation && context.broker.config.auto_create_topics;
     let refused = match &request.topics {
@@ -55,7 +62,9 @@ async fn handle(context: &RequestContext, mut request: MetadataRequest, rights: 
     let mut response = view.response();
     for topic in response.topics.iter_mut().filter(|_| !refused.is_empty()) {
         let error = topic.name.as_deref().and_then(|name| refused.get(name));
-        if let Some(error) = error.filter(|_| topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
+        if let Some(error) =
+            error.filter(|_| topic.error_code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+        {
             topic.error_code = *error;
         }
     }
@@ -70,8 +79,12 @@ async fn auto_create(
 ) -> BTreeMap<String, ErrorCode> {
     let missing: BTreeSet<&str> = {
         let snapshot = context.broker.metadata_cache.load();
-        let names = topics.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|t| t.name.as_deref());
-        // Skip other internal topics: clients are not allowed to use them, so do not let the request wait for their creation.
+        let names = topics
+            .iter()
+            .filter(|topic| topic.topic_id.is_zero())
+            .filter_map(|t| t.name.as_deref());
+        // Skip other internal topics: clients are not allowed to use them, so do not let the
+        // request wait for their creation.
         let is_served = |name: &str| name == OFFSETS_TOPIC || !is_internal_topic(name);
         let creatable = |name: &&str| {
             snapshot.topic(name).is_none()
@@ -100,7 +113,8 @@ async fn auto_create(
                 "automatically created a topic because a client requested its metadata"
             );
         }
-        // TOPIC_ALREADY_EXISTS is not a failure: another request has created the topic in the meantime.
+        // TOPIC_ALREADY_EXISTS is not a failure: another request has created the topic in the
+        // meantime.
         !code.is_ok() && *code != ErrorCode::TOPIC_ALREADY_EXISTS
     });
     responses.into_iter().chain(refused).collect()
@@ -117,10 +131,12 @@ pub(super) struct MetadataQuery<'a> {
 
 impl MetadataQuery<'_> {
     pub(super) fn response(&self) -> MetadataResponse {
-        let cluster_operations = self
-            .rights
-            .authorized_operations(self.request.include_cluster_authorized_operations, Resource::Cluster);
-        let controller = self.snapshot.controller_id().filter(|id| self.snapshot.broker(*id).is_some());
+        let cluster_operations = self.rights.authorized_operations(
+            self.request.include_cluster_authorized_operations,
+            Resource::Cluster,
+        );
+        let controller =
+            self.snapshot.controller_id().filter(|id| self.snapshot.broker(*id).is_some());
         MetadataResponse {
             brokers: self.brokers(),
             cluster_id: Some(self.snapshot.cluster_id().to_owned()),
@@ -150,7 +166,9 @@ impl MetadataQuery<'_> {
             // In version 0, the empty list means all topics: there is no null.
             Some(topics) if self.version > 0 || !topics.is_empty() => {
                 let mut seen = BTreeSet::new();
-                let first = |topic: &&MetadataRequestTopic| seen.insert((topic.topic_id, topic.name.clone()));
+                let first = |topic: &&MetadataRequestTopic| {
+                    seen.insert((topic.topic_id, topic.name.clone()))
+                };
                 topics.iter().filter(first).map(|topic| self.topic(topic)).collect()
             }
             _ => {
@@ -167,8 +185,9 @@ impl MetadataQuery<'_> {
             let name = requested.name.clone().unwrap_or_default();
             return unknown(ErrorCode::INVALID_REQUEST, Some(name), requested.topic_id);
         }
-        let is_denied =
-            |name: &str| self.rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err();
+        let is_denied = |name: &str| {
+            self.rights.authorize(AclOperation::Describe, Resource::Topic(name)).is_err()
+        };
         if !requested.topic_id.is_zero() {
             return match self.snapshot.topic_by_id(requested.topic_id) {
                 Some(topic) if is_denied(&topic.name) => {
@@ -180,7 +199,9 @@ impl MetadataQuery<'_> {
         }
         let name = requested.name.clone().unwrap_or_default();
         match self.snapshot.topic(&name) {
-            _ if is_denied(&name) => unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO),
+            _ if is_denied(&name) => {
+                unknown(ErrorCode::TOPIC_AUTHORIZATION_FAILED, Some(name), Uuid::ZERO)
+            }
             Some(topic) => self.known(topic),
             None => {
                 let code = match validate_topic_name(&name) {
@@ -196,8 +217,10 @@ impl MetadataQuery<'_> {
     }
 
     fn operations_on(&self, topic: &str) -> i32 {
-        self.rights
-            .authorized_operations(self.request.include_topic_authorized_operations, Resource::Topic(topic))
+        self.rights.authorized_operations(
+            self.request.include_topic_authorized_operations,
+            Resource::Topic(topic),
+        )
     }
 
     fn known(&self, topic: &TopicMetadata) -> MetadataResponseTopic {
@@ -206,12 +229,17 @@ impl MetadataQuery<'_> {
             name: Some(topic.name.to_string()),
             topic_id: topic.id,
             is_internal: is_internal_topic(&topic.name),
-            partitions: topic.partitions().iter().map(|partition| self.partition(partition)).collect(),
+            partitions: topic
+                .partitions()
+                .iter()
+                .map(|partition| self.partition(partition))
+                .collect(),
             topic_authorized_operations: self.operations_on(&topic.name),
         }
     }
 
-    /// The state of a partition, limited to what the request's version can express (Kafka: `ZkMetadataCache.getPartitionMetadata`).
+    /// The state of a partition, limited to what the request's version can express (Kafka:
+    /// `ZkMetadataCache.getPartitionMetadata`).
     fn partition(&self, partition: &PartitionMetadata) -> MetadataResponsePartition {
         let leader = self.snapshot.broker(partition.leader);
         let error = match leader {
@@ -252,11 +280,12 @@ fn unknown(error_code: ErrorCode, name: Option<String>, topic_id: Uuid) -> Metad
 
 /// Creates the response with the same error for all parts of the request.
 fn error_response(request: &MetadataRequest, code: ErrorCode) -> MetadataResponse {
-    let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| MetadataResponseTopic {
-        error_code: code,
-        name: topic.name.clone(),
-        topic_id: topic.topic_id,
-        ..Default::default()
-    });
+    let topics =
+        each(request.topics.as_deref().unwrap_or_default(), |topic| MetadataResponseTopic {
+            error_code: code,
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            ..Default::default()
+        });
     MetadataResponse { topics, ..Default::default() }
 }

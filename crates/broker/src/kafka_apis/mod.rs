@@ -1,11 +1,14 @@
 //! [`KafkaApis`]: handles the requests of clients and other brokers. Each API has its own file.
 //!
-//! The header of each file lists the supported versions, and what is missing. Its [`ApiRow`] says how the handler runs, and who
-//! may send the request. To add an API, add a file, and list its row in [`APIS`]. A row that is not listed does not compile, because of
-//! `deny(dead_code)`.
+//! The header of each file lists the supported versions, and what is missing. Its [`ApiRow`] says
+//! how the handler runs, and who may send the request. To add an API, add a file, and list its row
+//! in [`APIS`]. A row that is not listed does not compile, because of `deny(dead_code)`.
 
 #![deny(dead_code, unused_variables)]
-#![allow(clippy::needless_pass_by_value, reason = "all rows call `handle` with the request by value")]
+#![allow(
+    clippy::needless_pass_by_value,
+    reason = "all rows call `handle` with the request by value"
+)]
 
 mod acls;
 mod add_offsets_to_txn;
@@ -99,8 +102,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::{
-    ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Frame, Message, RequestHead, Response, Uuid,
-    decode_request_head, encode_response,
+    ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Frame, Message, RequestHead, Response,
+    Uuid, decode_request_head, encode_response,
 };
 use tokio::time::Instant;
 
@@ -118,10 +121,12 @@ use crate::tasks::{BoxFuture, blocking};
 
 pub(crate) use self::selected_topics::APIS_WITH_TOPICS;
 
-/// The number of partitions at which encoding a metadata response takes longer than a switch to another thread.
+/// The number of partitions at which encoding a metadata response takes longer than a switch to
+/// another thread.
 const LARGE_RESPONSE_PARTITIONS: usize = 1_000;
 
-/// How long a client's request waits for the broker's first metadata. Its client has given up by then (`request.timeout.ms`).
+/// How long a client's request waits for the broker's first metadata. Its client has given up by
+/// then (`request.timeout.ms`).
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// All supported APIs.
@@ -214,7 +219,8 @@ fn row_of(api: ApiKey) -> Option<&'static ApiRow> {
     APIS.iter().find(|row| row.api == api)
 }
 
-/// The response with this error to a request without its length prefix. `None` if the request is invalid, or expects no response.
+/// The response with this error to a request without its length prefix. `None` if the request is
+/// invalid, or expects no response.
 #[cfg(any(test, feature = "simulation"))]
 pub fn error_response(
     request: bytes::Bytes,
@@ -222,8 +228,10 @@ pub fn error_response(
 ) -> Option<milena_protocol::Frame> {
     let mut body = milena_protocol::Decoder::new(request);
     let head = milena_protocol::decode_request_head(&mut body).ok()?;
-    let call =
-        crate::faults::InterceptedCall { version: head.api_version, correlation_id: head.correlation_id };
+    let call = crate::faults::InterceptedCall {
+        version: head.api_version,
+        correlation_id: head.correlation_id,
+    };
     (row_of(head.api()?)?.error_response)(&mut body, call, code).ok()?
 }
 
@@ -254,12 +262,15 @@ impl KafkaApis {
         let head = decode_request_head(&mut decoder)
             .map_err(|error| CloseReason(format!("invalid request header: {error}")))?;
         let row = head.api().and_then(row_of);
-        let row = row.ok_or_else(|| CloseReason(format!("unsupported API key {}", head.api_key)))?;
+        let row =
+            row.ok_or_else(|| CloseReason(format!("unsupported API key {}", head.api_key)))?;
         let (version, versions) = (head.api_version, row.versions);
-        // A client sends ApiVersions before it knows the supported versions, so that API returns an error instead (KIP-511).
+        // A client sends ApiVersions before it knows the supported versions, so that API returns an
+        // error instead (KIP-511).
         if !versions.contains(version) && row.api != ApiKey::ApiVersions {
             let api = row.api.name();
-            let reason = format!("unsupported version {version} of {api}: this broker supports {versions}");
+            let reason =
+                format!("unsupported version {version} of {api}: this broker supports {versions}");
             if !session.is_broker && !session.is_tool(&self.broker.config) {
                 self.broker.faults.journal.record_unsupported_request(&reason);
             }
@@ -282,14 +293,21 @@ impl KafkaApis {
     }
 
     /// Starts to handle a request, with its intercept and its quota.
-    fn serve(&self, row: &'static ApiRow, context: RequestContext, mut body: Decoder) -> ActiveRequest {
+    fn serve(
+        &self,
+        row: &'static ApiRow,
+        context: RequestContext,
+        mut body: Decoder,
+    ) -> ActiveRequest {
         if !row.versions.contains(context.version()) {
             return Box::pin(ready(api_versions::unsupported(&context)));
         }
         // Requests of other brokers never wait for clients' requests.
         let is_large = !context.session.is_broker
-            && (LargeRequests::is_large(row.api, &mut body) || self.may_have_large_response(row.api));
-        // Do not record ApiVersions here, because the name of the client's library is known only after this request.
+            && (LargeRequests::is_large(row.api, &mut body)
+                || self.may_have_large_response(row.api));
+        // Do not record ApiVersions here, because the name of the client's library is known only
+        // after this request.
         if row.api == ApiKey::SaslHandshake {
             self.record_rejection(
                 &context.session,
@@ -314,8 +332,11 @@ impl KafkaApis {
         };
         let time_quota = context.quota(QuotaType::Request);
         let mut serving: ActiveRequest = match intercepted {
-            // `serve` decodes the request at once, which must happen on the blocking thread, and must count against the quota.
-            None if is_large || time_quota.is_some() => Box::pin(async { (row.serve)(context, body).await }),
+            // `serve` decodes the request at once, which must happen on the blocking thread, and
+            // must count against the quota.
+            None if is_large || time_quota.is_some() => {
+                Box::pin(async { (row.serve)(context, body).await })
+            }
             None => (row.serve)(context, body),
             Some(intercepted) => Box::pin(intercepted::serve(intercepted, row, context, body)),
         };
@@ -325,8 +346,8 @@ impl KafkaApis {
         if is_large { Box::pin(self.large_requests.clone().serve(serving)) } else { serving }
     }
 
-    /// Whether a small request may have a response so large that creating it would occupy a runtime thread for too long. A client can send
-    /// hundreds of them at once.
+    /// Whether a small request may have a response so large that creating it would occupy a runtime
+    /// thread for too long. A client can send hundreds of them at once.
     fn may_have_large_response(&self, api: ApiKey) -> bool {
         match api {
             ApiKey::OffsetFetch
@@ -339,8 +360,9 @@ impl KafkaApis {
             ApiKey::Metadata => {
                 let snapshot = self.broker.metadata_cache.load();
                 let mut partitions = snapshot.topics().map(|topic| topic.partitions().len());
-                let sum =
-                    |sum, partitions| Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS);
+                let sum = |sum, partitions| {
+                    Some(sum + partitions).filter(|sum| *sum < LARGE_RESPONSE_PARTITIONS)
+                };
                 partitions.try_fold(0, sum).is_none()
             }
             _ => false,
@@ -354,7 +376,9 @@ impl RequestHandler for KafkaApis {
     }
 
     fn record_rejection(&self, session: &ConnectionSession, reason: &str) {
-        if self.broker.config.is_for_clients(&session.listener) && !session.is_tool(&self.broker.config) {
+        if self.broker.config.is_for_clients(&session.listener)
+            && !session.is_tool(&self.broker.config)
+        {
             self.broker.faults.journal.record_rejection(reason);
         }
     }
@@ -368,19 +392,22 @@ impl RequestHandler for KafkaApis {
             Ok(opened) => opened,
             Err(reason) => return Box::pin(ready(Err(reason))),
         };
-        // Until the controller's first UpdateMetadata, this broker would tell a client that no topic exists, and librdkafka then fails
-        // its records permanently. Kafka accepts no connection until then. We hold back requests instead, so that a client needs no
-        // reconnect. They cannot keep the controller out, because it has a listener of its own. It sends the roles before the metadata,
-        // so those have arrived too.
+        // Until the controller's first UpdateMetadata, this broker would tell a client that no
+        // topic exists, and librdkafka then fails its records permanently. Kafka accepts no
+        // connection until then. We hold back requests instead, so that a client needs no
+        // reconnect. They cannot keep the controller out, because it has a listener of its own. It
+        // sends the roles before the metadata, so those have arrived too.
         if context.session.is_broker || self.broker.metadata_cache.is_loaded() {
             return self.serve(row, context, body);
         }
         Box::pin(async move {
-            let loaded =
-                tokio::time::timeout(STARTUP_TIMEOUT, self.broker.metadata_cache.wait_until_loaded());
-            loaded
-                .await
-                .map_err(|_| CloseReason("this broker has no metadata from a controller yet".to_owned()))?;
+            let loaded = tokio::time::timeout(
+                STARTUP_TIMEOUT,
+                self.broker.metadata_cache.wait_until_loaded(),
+            );
+            loaded.await.map_err(|_| {
+                CloseReason("this broker has no metadata from a controller yet".to_owned())
+            })?;
             self.serve(row, context, body).await
         })
     }
@@ -406,7 +433,8 @@ impl RequestContext {
         CloseReason(format!("malformed {} request: {error}", self.api.name()))
     }
 
-    /// Encodes the response in the version of the request. All responses except injected ones are created here.
+    /// Encodes the response in the version of the request. All responses except injected ones are
+    /// created here.
     fn reply(&self, mut response: impl Message + Response) -> Result<Frame, CloseReason> {
         self.throttle_and_count(&mut response);
         self.reply_in(self.version(), &response)
@@ -438,9 +466,12 @@ impl RequestContext {
         })
     }
 
-    /// Sends the reply when `response` is ready. All changes of the request must be queued before this call,
-    /// to keep the order of the connection.
-    fn reply_later<M: Message + Response>(self, response: impl Future<Output = M> + Send + 'static) -> Reply {
+    /// Sends the reply when `response` is ready. All changes of the request must be queued before
+    /// this call, to keep the order of the connection.
+    fn reply_later<M: Message + Response>(
+        self,
+        response: impl Future<Output = M> + Send + 'static,
+    ) -> Reply {
         Reply::Later(Box::pin(async move {
             let response = response.await;
             self.reply(response).map(Some)
@@ -458,21 +489,25 @@ impl RequestContext {
         done.unwrap_or(Err(ErrorCode::BROKER_NOT_AVAILABLE))
     }
 
-    /// Saves the valid parts of a request in one transaction. If that fails, all of them get the error.
+    /// Saves the valid parts of a request in one transaction. If that fails, all of them get the
+    /// error.
     async fn save_valid<T: Clone + Send + 'static>(
         &self,
         parts: Vec<Result<T, ControllerError>>,
         apply: fn(&mut DynamicSettings, &T),
     ) -> Vec<Result<T, ControllerError>> {
         let valid: Vec<T> = parts.iter().flatten().cloned().collect();
-        let alter = move |settings: &mut DynamicSettings| valid.iter().for_each(|part| apply(settings, part));
+        let alter = move |settings: &mut DynamicSettings| {
+            valid.iter().for_each(|part| apply(settings, part))
+        };
         match self.broker.controller.alter_settings(alter).await {
             Ok(()) => parts,
             Err(error) => parts.into_iter().map(|part| part.and(Err(error.clone()))).collect(),
         }
     }
 
-    /// Replaces PRODUCER_FENCED for requests below `fenced_version`, which do not know it (KIP-588).
+    /// Replaces PRODUCER_FENCED for requests below `fenced_version`, which do not know it
+    /// (KIP-588).
     fn fit_fenced_error(&self, error: ErrorCode, fenced_version: i16) -> ErrorCode {
         match error {
             ErrorCode::PRODUCER_FENCED if self.version() < fenced_version => {
@@ -482,7 +517,8 @@ impl RequestContext {
         }
     }
 
-    /// Returns the connection's entry in the table of clients. The first call of a connection sets its library.
+    /// Returns the connection's entry in the table of clients. The first call of a connection sets
+    /// its library.
     fn client_activity(&self, library: &str) -> &Arc<ClientActivity> {
         let client_id = self.head.client_id.as_deref().unwrap_or_default();
         self.session.activity.get_or_init(|| match self.session.is_tool(&self.broker.config) {
@@ -491,7 +527,8 @@ impl RequestContext {
         })
     }
 
-    /// Returns the journal's recorder for this request; `None` if the journal is off, or a broker or a tool has sent the request.
+    /// Returns the journal's recorder for this request; `None` if the journal is off, or a broker
+    /// or a tool has sent the request.
     fn recorder(&self) -> Option<JournalRecorder> {
         if self.session.is_broker || self.session.is_tool(&self.broker.config) {
             return None;
@@ -514,8 +551,8 @@ fn each<T, U>(asked: &[T], respond: impl Fn(&T) -> U) -> Vec<U> {
     asked.iter().map(respond).collect()
 }
 
-/// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name could get a response a thousand times its
-/// size.
+/// Removes duplicates from the parts of a request. Otherwise a short request that repeats a name
+/// could get a response a thousand times its size.
 fn distinct<T, K: Ord>(asked: Vec<T>, key: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
     asked.into_iter().filter(move |asked| seen.insert(key(asked)))

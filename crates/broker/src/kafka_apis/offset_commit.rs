@@ -1,8 +1,8 @@
 //! OffsetCommit (key 8), versions 2 to 10.
 //!
-//! Supported: commits of group members and of consumers without a group; topics by name, and by id from version 10. The response is
-//! sent when all in-sync replicas have the offsets. The `retention_time_ms` of versions 2 to 4 replaces
-//! offsets.retention.minutes.
+//! Supported: commits of group members and of consumers without a group; topics by name, and by id
+//! from version 10. The response is sent when all in-sync replicas have the offsets. The
+//! `retention_time_ms` of versions 2 to 4 replaces offsets.retention.minutes.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ pub(super) const API: ApiRow =
 
 const TOPIC_ID_VERSION: i16 = 10;
 
-/// From this version, a commit can have a member epoch, and an unknown group is GROUP_ID_NOT_FOUND (KIP-848).
+/// From this version, a commit can have a member epoch, and an unknown group is GROUP_ID_NOT_FOUND
+/// (KIP-848).
 const MEMBER_EPOCH_VERSION: i16 = 9;
 
 async fn handle(
@@ -60,7 +61,11 @@ async fn handle(
             OffsetCommitResponsePartition { partition_index: number, error_code }
         });
         let partitions = partitions.collect();
-        topics.push(OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });
+        topics.push(OffsetCommitResponseTopic {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partitions,
+        });
     }
     let committer = MemberInGeneration {
         group_id: request.group_id,
@@ -124,7 +129,12 @@ impl PendingJournalCommit {
 
     pub(super) fn record(self) {
         if let Some(recorder) = self.recorder {
-            recorder.record_commit(&self.group, self.is_by_member, self.is_transactional, self.offsets);
+            recorder.record_commit(
+                &self.group,
+                self.is_by_member,
+                self.is_transactional,
+                self.offsets,
+            );
         }
     }
 }
@@ -138,7 +148,8 @@ fn commit_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Adds an offset to `accepted`, with its topic id and the time, or returns the error of its partition.
+/// Adds an offset to `accepted`, with its topic id and the time, or returns the error of its
+/// partition.
 pub(super) fn accept_offset(
     context: &RequestContext,
     topic: &Result<Arc<TopicMetadata>, ErrorCode>,
@@ -164,8 +175,8 @@ pub(super) fn accept_offset(
     }
 }
 
-/// Whether an error of the whole commit replaces this result of [`accept_offset`]. Kafka checks the topics first, then the committer, and
-/// the size of the metadata last.
+/// Whether an error of the whole commit replaces this result of [`accept_offset`]. Kafka checks the
+/// topics first, then the committer, and the size of the metadata last.
 pub(super) fn is_for_coordinator(result: ErrorCode) -> bool {
     matches!(result, ErrorCode::NONE | ErrorCode::OFFSET_METADATA_TOO_LARGE)
 }
@@ -183,8 +194,9 @@ pub(super) fn known_topic(
         None => name,
     };
     rights.authorize(AclOperation::Read, Resource::Topic(name))?;
-    // The coordinator goes by the saved state, and writes no offset for a topic that was deleted there. The metadata cache can be
-    // older. If it alone decided, such a commit would succeed without being written.
+    // The coordinator goes by the saved state, and writes no offset for a topic that was deleted
+    // there. The metadata cache can be older. If it alone decided, such a commit would succeed
+    // without being written.
     let saved_id = context.broker.configs.load().cluster.topics.get(name).map(|topic| topic.id);
     match snapshot.topic(name) {
         Some(topic) if Some(topic.id) == saved_id => Ok(Arc::clone(topic)),

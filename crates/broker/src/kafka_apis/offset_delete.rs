@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
+    OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
 };
 use milena_security::acl::AclOperation;
 
@@ -26,10 +27,14 @@ async fn handle(
     let asked: Vec<(String, Vec<i32>)> = request
         .topics
         .into_iter()
-        .map(|topic| (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect()))
+        .map(|topic| {
+            (topic.name, topic.partitions.into_iter().map(|asked| asked.partition_index).collect())
+        })
         .collect();
-    let is_denied = |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
-    let denied: BTreeSet<_> = asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
+    let is_denied =
+        |name: &String| rights.authorize(AclOperation::Read, Resource::Topic(name)).is_err();
+    let denied: BTreeSet<_> =
+        asked.iter().map(|(name, _)| name.clone()).filter(is_denied).collect();
     let authorized = asked.iter().filter(|(name, _)| !denied.contains(name)).cloned().collect();
     let response = context.broker.groups.delete_offsets(request.group_id, authorized).await;
     Ok(context.reply_later(async move {
@@ -40,16 +45,17 @@ async fn handle(
         let topics = asked.into_iter().map(|(name, partitions)| {
             let exists = |partition| cluster.partition(&name, partition).is_some();
             let topic_error = allowed.get(&name).copied().unwrap_or(ErrorCode::NONE);
-            let partitions = partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
-                partition_index,
-                error_code: if denied.contains(&name) {
-                    ErrorCode::TOPIC_AUTHORIZATION_FAILED
-                } else if exists(partition_index) {
-                    topic_error
-                } else {
-                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-                },
-            });
+            let partitions =
+                partitions.into_iter().map(|partition_index| OffsetDeleteResponsePartition {
+                    partition_index,
+                    error_code: if denied.contains(&name) {
+                        ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                    } else if exists(partition_index) {
+                        topic_error
+                    } else {
+                        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+                    },
+                });
             OffsetDeleteResponseTopic { partitions: partitions.collect(), name: name.clone() }
         });
         OffsetDeleteResponse { topics: topics.collect(), ..Default::default() }

@@ -1,11 +1,14 @@
 //! OffsetFetch (key 9), versions 1 to 10.
 //!
-//! Supported: one group, and several from version 8; some partitions or all; topics by name, and by id from version 10.
-//! With `require_stable`, a partition with an offset in an open transaction gets UNSTABLE_OFFSET_COMMIT (KIP-447).
+//! Supported: one group, and several from version 8; some partitions or all; topics by name, and by
+//! id from version 10. With `require_stable`, a partition with an offset in an open transaction
+//! gets UNSTABLE_OFFSET_COMMIT (KIP-447).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestTopic, OffsetFetchRequestTopics};
+use milena_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use milena_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
@@ -30,7 +33,8 @@ const TOPIC_ID_VERSION: i16 = 10;
 /// A topic, with the partitions whose offsets the client requests.
 #[derive(Clone)]
 struct RequestedTopic {
-    /// The topic's name; an error for an unknown topic id, or if the client is not allowed to see the topic.
+    /// The topic's name; an error for an unknown topic id, or if the client is not allowed to see
+    /// the topic.
     topic: Result<String, ErrorCode>,
     /// The name in the request. Empty if the client uses topic ids.
     name: String,
@@ -59,7 +63,8 @@ async fn handle(
             let requested = group.topics.map(|topics| topics.into_iter().map(requested).collect());
             // Admin clients and classic members send neither a member id nor an epoch.
             let is_member = group.member_id.is_some() || group.member_epoch >= 0;
-            let member = is_member.then(|| (group.member_id.unwrap_or_default(), group.member_epoch));
+            let member =
+                is_member.then(|| (group.member_id.unwrap_or_default(), group.member_epoch));
             fetches.push((
                 group.group_id.clone(),
                 start_fetch(&context, &rights, group.group_id, member, requested).await,
@@ -68,8 +73,12 @@ async fn handle(
         return Ok(context.reply_later(async move {
             let mut groups = Vec::with_capacity(fetches.len());
             for (group_id, fetch) in fetches {
-                let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
-                    Ok(offsets) => (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets)),
+                let (error_code, topics) = match receive(fetch.response, request.require_stable)
+                    .await
+                {
+                    Ok(offsets) => {
+                        (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets))
+                    }
                     Err(code) => (code, Vec::new()),
                 };
                 groups.push(OffsetFetchResponseGroup { group_id, topics, error_code });
@@ -87,20 +96,23 @@ async fn handle(
     let fetch = start_fetch(&context, &rights, request.group_id, None, requested).await;
     Ok(context.reply_later(async move {
         let (error_code, topics) = match receive(fetch.response, request.require_stable).await {
-            Ok(offsets) => (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets)),
+            Ok(offsets) => {
+                (ErrorCode::NONE, committed(&rights, version, fetch.requested, &offsets))
+            }
             Err(code) if version < GROUP_ERROR_VERSION => {
                 (ErrorCode::NONE, all_failed(fetch.requested.unwrap_or_default(), code))
             }
             Err(code) => (code, Vec::new()),
         };
         let topics = topics.into_iter().map(|topic| {
-            let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
-                partition_index: partition.partition_index,
-                committed_offset: partition.committed_offset,
-                committed_leader_epoch: partition.committed_leader_epoch,
-                metadata: partition.metadata,
-                error_code: partition.error_code,
-            });
+            let partitions =
+                topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
+                    partition_index: partition.partition_index,
+                    committed_offset: partition.committed_offset,
+                    committed_leader_epoch: partition.committed_leader_epoch,
+                    metadata: partition.metadata,
+                    error_code: partition.error_code,
+                });
             OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() }
         });
         OffsetFetchResponse { topics: topics.collect(), error_code, ..Default::default() }
@@ -120,7 +132,8 @@ async fn receive(
 
 fn all_failed(requested: Vec<RequestedTopic>, code: ErrorCode) -> Vec<OffsetFetchResponseTopics> {
     let topics = requested.into_iter().map(|topic| {
-        let failed = |partition| OffsetFetchResponsePartitions { error_code: code, ..none(partition) };
+        let failed =
+            |partition| OffsetFetchResponsePartitions { error_code: code, ..none(partition) };
         let partitions = topic.partitions.into_iter().map(failed).collect();
         OffsetFetchResponseTopics { name: topic.name, topic_id: topic.topic_id, partitions }
     });
@@ -159,15 +172,19 @@ async fn start_fetch(
         }
     }
     let topics = requested.as_ref().map(|requested| {
-        let known = requested
-            .iter()
-            .filter_map(|requested| Some((requested.topic.clone().ok()?, requested.partitions.clone())));
+        let known = requested.iter().filter_map(|requested| {
+            Some((requested.topic.clone().ok()?, requested.partitions.clone()))
+        });
         known.collect()
     });
-    GroupFetch { requested, response: context.broker.groups.offsets(group_id, member, topics).await }
+    GroupFetch {
+        requested,
+        response: context.broker.groups.offsets(group_id, member, topics).await,
+    }
 }
 
-/// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are left out.
+/// Returns the committed offsets of the requested partitions, or of all. Duplicate partitions are
+/// left out.
 fn committed(
     rights: &Rights,
     version: i16,
@@ -181,8 +198,12 @@ fn committed(
         let answered = answered.entry(requested.topic.clone().ok()).or_default();
         let id = (version >= TOPIC_ID_VERSION).then_some(requested.topic_id);
         let found = |partition| match &requested.topic {
-            Ok(topic) => answered.insert(partition).then(|| offset_of(offsets, topic, id, partition)),
-            Err(code) => Some(OffsetFetchResponsePartitions { error_code: *code, ..none(partition) }),
+            Ok(topic) => {
+                answered.insert(partition).then(|| offset_of(offsets, topic, id, partition))
+            }
+            Err(code) => {
+                Some(OffsetFetchResponsePartitions { error_code: *code, ..none(partition) })
+            }
         };
         let partitions = requested.partitions.into_iter().filter_map(found).collect();
         OffsetFetchResponseTopics { name: requested.name, topic_id: requested.topic_id, partitions }
@@ -202,16 +223,21 @@ fn all(rights: &Rights, offsets: &FetchedOffsets) -> Vec<RequestedTopic> {
     requested.collect()
 }
 
-/// Returns the response for one partition. `topic_id` is set if the request identifies topics by id.
+/// Returns the response for one partition. `topic_id` is set if the request identifies topics by
+/// id.
 fn offset_of(
     offsets: &FetchedOffsets,
     topic: &str,
     topic_id: Option<Uuid>,
     partition: i32,
 ) -> OffsetFetchResponsePartitions {
-    // A stale MetadataCache still has a deleted topic. Its offsets are gone, but "no offset" would make a consumer read it again.
+    // A stale MetadataCache still has a deleted topic. Its offsets are gone, but "no offset" would
+    // make a consumer read it again.
     if topic_id.is_some_and(|id| offsets.topic_ids.get(topic) != Some(&id)) {
-        return OffsetFetchResponsePartitions { error_code: ErrorCode::UNKNOWN_TOPIC_ID, ..none(partition) };
+        return OffsetFetchResponsePartitions {
+            error_code: ErrorCode::UNKNOWN_TOPIC_ID,
+            ..none(partition)
+        };
     }
     if offsets.unstable.contains(&(topic.to_owned(), partition)) {
         return OffsetFetchResponsePartitions {
@@ -244,16 +270,18 @@ fn none(partition_index: i32) -> OffsetFetchResponsePartitions {
 /// The response to a request that fails as a whole.
 fn error_response(request: &OffsetFetchRequest, code: ErrorCode) -> OffsetFetchResponse {
     if request.groups.is_empty() {
-        // The first versions have no error code for the whole request, so repeat the error for each partition.
-        let topics = each(request.topics.as_deref().unwrap_or_default(), |topic| OffsetFetchResponseTopic {
-            name: topic.name.clone(),
-            partitions: each(&topic.partition_indexes, |index| OffsetFetchResponsePartition {
-                partition_index: *index,
-                committed_offset: -1,
-                error_code: code,
-                ..Default::default()
-            }),
-        });
+        // The first versions have no error code for the whole request, so repeat the error for each
+        // partition.
+        let topics =
+            each(request.topics.as_deref().unwrap_or_default(), |topic| OffsetFetchResponseTopic {
+                name: topic.name.clone(),
+                partitions: each(&topic.partition_indexes, |index| OffsetFetchResponsePartition {
+                    partition_index: *index,
+                    committed_offset: -1,
+                    error_code: code,
+                    ..Default::default()
+                }),
+            });
         return OffsetFetchResponse { topics, error_code: code, ..Default::default() };
     }
     let groups = each(&request.groups, |group| OffsetFetchResponseGroup {
@@ -279,7 +307,10 @@ mod tests {
             topic_ids: BTreeMap::new(),
             unstable: BTreeSet::new(),
         };
-        assert_eq!(offset_of(&offsets, "t", Some(deleted), 0).error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+        assert_eq!(
+            offset_of(&offsets, "t", Some(deleted), 0).error_code,
+            ErrorCode::UNKNOWN_TOPIC_ID
+        );
         offsets.topic_ids.insert("t".to_owned(), successor);
         offsets.committed.entry("t".to_owned()).or_default().insert(0, offset);
         for (topic_id, expected) in [

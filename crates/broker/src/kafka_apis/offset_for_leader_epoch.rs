@@ -1,5 +1,5 @@
-//! OffsetForLeaderEpoch (key 23), versions 2 to 4: returns the end offset of a leader epoch, so that a client can detect a truncated log
-//! (KIP-101, KIP-320).
+//! OffsetForLeaderEpoch (key 23), versions 2 to 4: returns the end offset of a leader epoch, so
+//! that a client can detect a truncated log (KIP-101, KIP-320).
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::offset_for_leader_epoch_response::{
@@ -13,7 +13,8 @@ use milena_security::acl::AclOperation;
 use super::{ApiRow, RequestContext, each, row};
 use crate::authorizer::{Authorized, Resource, Rights};
 
-pub(super) const API: ApiRow = row!(OffsetForLeaderEpochRequest, 2..=4, inline, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(OffsetForLeaderEpochRequest, 2..=4, inline, [rights], error_response);
 
 fn handle(
     context: &RequestContext,
@@ -21,8 +22,9 @@ fn handle(
     rights: Rights,
 ) -> OffsetForLeaderEpochResponse {
     let topics = request.topics.into_iter().map(|topic| {
-        let name =
-            rights.authorize(AclOperation::Describe, Resource::Topic(&topic.topic)).map_err(ErrorCode::from);
+        let name = rights
+            .authorize(AclOperation::Describe, Resource::Topic(&topic.topic))
+            .map_err(ErrorCode::from);
         let partitions =
             topic.partitions.iter().map(|requested| epoch_end(context, name, requested)).collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions }
@@ -50,7 +52,10 @@ fn epoch_end(
 }
 
 /// Creates the response with the same error for all parts of the request.
-fn error_response(request: &OffsetForLeaderEpochRequest, code: ErrorCode) -> OffsetForLeaderEpochResponse {
+fn error_response(
+    request: &OffsetForLeaderEpochRequest,
+    code: ErrorCode,
+) -> OffsetForLeaderEpochResponse {
     let topics = each(&request.topics, |topic| OffsetForLeaderTopicResult {
         topic: topic.topic.clone(),
         partitions: each(&topic.partitions, |requested| EpochEndOffset {

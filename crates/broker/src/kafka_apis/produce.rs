@@ -1,21 +1,27 @@
 //! Produce (key 0), versions 3 to 13.
 //!
-//! - With acks=all, the response waits until the high watermark has passed the records, at most `timeout_ms`. Later requests of the
-//!   connection are processed meanwhile.
-//! - Sequence numbers are checked. A repeated batch is acknowledged again with its original offsets.
-//! - All records are validated, even in compressed batches (Kafka: `LogValidator`). The batch is then stored unchanged, except for the
-//!   largest timestamp in its header, unless the topic's `compression.type` names another codec.
-//! - Topic ids are supported in version 13, and the current leader in the response from version 10 (KIP-951).
+//! - With acks=all, the response waits until the high watermark has passed the records, at most
+//!   `timeout_ms`. Later requests of the connection are processed meanwhile.
+//! - Sequence numbers are checked. A repeated batch is acknowledged again with its original
+//!   offsets.
+//! - All records are validated, even in compressed batches (Kafka: `LogValidator`). The batch is
+//!   then stored unchanged, except for the largest timestamp in its header, unless the topic's
+//!   `compression.type` names another codec.
+//! - Topic ids are supported in version 13, and the current leader in the response from version 10
+//!   (KIP-951).
 //! - Versions 0 to 2 close the connection, as in Kafka 4, although ApiVersions lists them.
-//! - The first batch of a transaction waits for the coordinator, and so do later requests of the connection.
-//! - A batch is rejected as a whole. `record_errors` names the records with a missing key or a bad timestamp (KIP-467).
+//! - The first batch of a transaction waits for the coordinator, and so do later requests of the
+//!   connection.
+//! - A batch is rejected as a whole. `record_errors` names the records with a missing key or a bad
+//!   timestamp (KIP-467).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use milena_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
 };
 use milena_protocol::messages::{ProduceRequest, ProduceResponse, TopicProduceData};
 use milena_protocol::records::{BatchHeader, Compression, RecordBatches};
@@ -31,7 +37,8 @@ use crate::configs::QuotaType;
 use crate::coordinator::runtime::ProducerInstance;
 use crate::faults::ClientActivity;
 use crate::faults::journal::{
-    AcknowledgementStatus, ClientAction, JournalPartition, JournalRecorder, SeenAppend, SeenResponse,
+    AcknowledgementStatus, ClientAction, JournalPartition, JournalRecorder, SeenAppend,
+    SeenResponse,
 };
 use crate::metadata_cache::is_internal_topic;
 use crate::network::{CloseReason, Reply};
@@ -53,9 +60,11 @@ const TOPIC_ID_VERSION: i16 = 13;
 const LEADER_HINT_VERSION: i16 = 10;
 /// The length field of an empty message in the oldest format (`LegacyRecord.RECORD_OVERHEAD_V0`).
 const MIN_BATCH_LENGTH: i32 = 14;
-/// Above this many partitions, a request is worth moving to another thread, because the lookups take longer than the switch.
+/// Above this many partitions, a request is worth moving to another thread, because the lookups
+/// take longer than the switch.
 const LARGE_REQUEST_PARTITIONS: usize = 1_000;
-/// Upper limit for `timeout_ms`. Clients use 30 s; a request that asks for weeks must not occupy the broker for that long.
+/// Upper limit for `timeout_ms`. Clients use 30 s; a request that asks for weeks must not occupy
+/// the broker for that long.
 const MAX_WAIT: Duration = Duration::from_mins(5);
 
 async fn handle(
@@ -84,8 +93,12 @@ async fn append(
     }
     // Apply the throttle now, because the response may come much later, or never.
     context.throttle_response();
-    let client =
-        context.broker.faults.clients.is_measuring().then(|| Arc::clone(context.client_activity("")));
+    let client = context
+        .broker
+        .faults
+        .clients
+        .is_measuring()
+        .then(|| Arc::clone(context.client_activity("")));
     let appender = RequestAppender {
         broker: context.broker.clone(),
         version,
@@ -112,8 +125,8 @@ async fn append(
     })))
 }
 
-/// Records of an acks=all request that wait for in-sync replicas, with the position of their result in the response (Kafka:
-/// `DelayedProduce`).
+/// Records of an acks=all request that wait for in-sync replicas, with the position of their result
+/// in the response (Kafka: `DelayedProduce`).
 struct DelayedProduce {
     topic: usize,
     partition_response: usize,
@@ -122,7 +135,8 @@ struct DelayedProduce {
     receipt: Option<Arc<AcknowledgementStatus>>,
 }
 
-/// Waits until all in-sync replicas have the records, an error occurs, or the deadline is over. Writes the errors into the response.
+/// Waits until all in-sync replicas have the records, an error occurs, or the deadline is over.
+/// Writes the errors into the response.
 async fn wait_for_replication(
     response: &mut ProduceResponse,
     waiting: Vec<DelayedProduce>,
@@ -131,7 +145,8 @@ async fn wait_for_replication(
 ) {
     let waiter = Arc::new(Waiter::default());
     // Register before the first check, so that no change of the high watermark is missed.
-    let register = |(index, delayed): (usize, &DelayedProduce)| delayed.partition.register(&waiter, index);
+    let register =
+        |(index, delayed): (usize, &DelayedProduce)| delayed.partition.register(&waiter, index);
     let _registrations: Vec<_> = waiting.iter().enumerate().map(register).collect();
     let mut changed: Vec<usize> = (0..waiting.len()).collect();
     let mut waiting: Vec<_> = waiting.into_iter().map(Some).collect();
@@ -139,7 +154,9 @@ async fn wait_for_replication(
     loop {
         for index in changed {
             let Some(delayed) = &waiting[index] else { continue };
-            let Some(result) = delayed.partition.check_enough_replicas(&delayed.appended) else { continue };
+            let Some(result) = delayed.partition.check_enough_replicas(&delayed.appended) else {
+                continue;
+            };
             if let Err(code) = result {
                 fail_partition(response, delayed, code);
             }
@@ -194,16 +211,19 @@ fn add_leader_hints(response: &mut ProduceResponse, context: &RequestContext) {
             }
         }
     }
-    response.node_endpoints =
-        hints.endpoints(|node_id, at| NodeEndpoint { node_id, host: at.host, port: at.port, rack: at.rack });
+    response.node_endpoints = hints.endpoints(|node_id, at| NodeEndpoint {
+        node_id,
+        host: at.host,
+        port: at.port,
+        rack: at.rack,
+    });
 }
 
 /// With acks=0 there is no response. The only way to report an error is to close the connection.
 fn reply_without_acks(response: &ProduceResponse) -> Result<Reply, CloseReason> {
-    let partitions = response
-        .responses
-        .iter()
-        .flat_map(|topic| topic.partition_responses.iter().map(move |partition| (&topic.name, partition)));
+    let partitions = response.responses.iter().flat_map(|topic| {
+        topic.partition_responses.iter().map(move |partition| (&topic.name, partition))
+    });
     match partitions.into_iter().find(|(_, partition)| !partition.error_code.is_ok()) {
         None => Ok(Reply::Now(None)),
         Some((topic, failed)) => Err(CloseReason(format!(
@@ -228,22 +248,30 @@ impl RequestAppender {
     async fn append_all(mut self, rights: &Rights) -> (ProduceResponse, Vec<DelayedProduce>) {
         if let Err(code) = self.authorize_transaction(rights) {
             let mut response = error_response(&self.request, code);
-            if let Some(first) =
-                response.responses.iter_mut().find_map(|topic| topic.partition_responses.first_mut())
+            if let Some(first) = response
+                .responses
+                .iter_mut()
+                .find_map(|topic| topic.partition_responses.first_mut())
             {
                 first.error_message = Some(
-                    "A transactional batch needs a transactional id with the WRITE permission.".to_owned(),
+                    "A transactional batch needs a transactional id with the WRITE permission."
+                        .to_owned(),
                 );
             }
             return (response, Vec::new());
         }
         let topics = std::mem::take(&mut self.request.topic_data);
         if let Some(id) = &self.request.transactional_id {
-            let batches =
-                topics.iter().filter_map(|topic| self.batches_of(topic, rights)).flatten().collect();
+            let batches = topics
+                .iter()
+                .filter_map(|topic| self.batches_of(topic, rights))
+                .flatten()
+                .collect();
             // Boxed, so that the future of other requests stays small.
-            self.transaction =
-                Some(Box::pin(TransactionalBatches::verify(&self.broker, id, self.version, batches)).await);
+            self.transaction = Some(
+                Box::pin(TransactionalBatches::verify(&self.broker, id, self.version, batches))
+                    .await,
+            );
         }
         let mut responses = Vec::with_capacity(topics.len());
         for (number, topic) in topics.into_iter().enumerate() {
@@ -252,8 +280,9 @@ impl RequestAppender {
         (ProduceResponse { responses, ..Default::default() }, self.waiting)
     }
 
-    /// A request with a transactional batch needs a transactional id, and the permission to write with it. In any other request, that id
-    /// has no meaning. As in Kafka, this is the first check, and it fails all partitions.
+    /// A request with a transactional batch needs a transactional id, and the permission to write
+    /// with it. In any other request, that id has no meaning. As in Kafka, this is the first check,
+    /// and it fails all partitions.
     fn authorize_transaction(&self, rights: &Rights) -> Result<(), ErrorCode> {
         let partitions = self.request.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let is_transactional = |records: &Bytes| {
@@ -294,25 +323,36 @@ impl RequestAppender {
         rights: &Rights,
     ) -> TopicProduceResponse {
         let name = self.topic_name(&topic);
-        let name =
-            name.as_deref().map_err(|code| (*code).into()).and_then(|name| self.authorize(rights, name));
+        let name = name
+            .as_deref()
+            .map_err(|code| (*code).into())
+            .and_then(|name| self.authorize(rights, name));
         let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
         for data in topic.partition_data {
-            let header = self.recorder.as_ref().and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
+            let header = self
+                .recorder
+                .as_ref()
+                .and_then(|_| BatchHeader::parse(data.records.as_ref()?).ok());
             let result = match &name {
-                _ if data.records.as_ref().is_some_and(has_impossible_header) => Err(AppendRejection::new(
-                    ErrorCode::CORRUPT_MESSAGE,
-                    "The batch has an invalid length or format.",
-                )),
-                Ok(name) => self.append_partition(*name, topic.topic_id, data.index, data.records).await,
-                // Only the first partition gets the message: copies could make the response 200 times the size of the request.
+                _ if data.records.as_ref().is_some_and(has_impossible_header) => {
+                    Err(AppendRejection::new(
+                        ErrorCode::CORRUPT_MESSAGE,
+                        "The batch has an invalid length or format.",
+                    ))
+                }
+                Ok(name) => {
+                    self.append_partition(*name, topic.topic_id, data.index, data.records).await
+                }
+                // Only the first partition gets the message: copies could make the response 200
+                // times the size of the request.
                 Err(rejection) if partition_responses.is_empty() => Err(rejection.clone()),
                 Err(rejection) => Err(AppendRejection::from(rejection.code)),
             };
-            let receipt = header
-                .zip(name.as_ref().ok())
-                .and_then(|(header, name)| self.record_in_journal(name.name(), data.index, &header, &result));
-            partition_responses.push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
+            let receipt = header.zip(name.as_ref().ok()).and_then(|(header, name)| {
+                self.record_in_journal(name.name(), data.index, &header, &result)
+            });
+            partition_responses
+                .push(to_response(data.index, result.as_ref().map(|(_, appended)| appended)));
             match result {
                 Ok((partition, appended))
                     if self.request.acks == ALL_ACKS
@@ -341,19 +381,21 @@ impl RequestAppender {
     ) -> Option<Arc<AcknowledgementStatus>> {
         let (recorder, acks) = (self.recorder.as_ref()?, self.request.acks);
         match result {
-            Ok((partition, Appended { info, led_since })) => Some(recorder.record_append(SeenAppend {
-                partition: JournalPartition { topic: partition.topic_id(), number },
-                offsets: info.first_offset..=info.last_offset,
-                // An earlier leader may have appended the original of a duplicate.
-                epochs: if info.duplicate { 0 } else { *led_since }..=partition.leader_epoch(),
-                acks,
-                producer_id: header.producer_id,
-                producer_epoch: header.producer_epoch,
-                is_transactional: header.attributes.is_transactional(),
-                is_duplicate: info.duplicate,
-                created_at_unix_ms: header.base_timestamp,
-                response: SeenResponse::default(),
-            })),
+            Ok((partition, Appended { info, led_since })) => {
+                Some(recorder.record_append(SeenAppend {
+                    partition: JournalPartition { topic: partition.topic_id(), number },
+                    offsets: info.first_offset..=info.last_offset,
+                    // An earlier leader may have appended the original of a duplicate.
+                    epochs: if info.duplicate { 0 } else { *led_since }..=partition.leader_epoch(),
+                    acks,
+                    producer_id: header.producer_id,
+                    producer_epoch: header.producer_epoch,
+                    is_transactional: header.attributes.is_transactional(),
+                    is_duplicate: info.duplicate,
+                    created_at_unix_ms: header.base_timestamp,
+                    response: SeenResponse::default(),
+                }))
+            }
             Err(rejection) => {
                 let topic = self.broker.metadata_cache.load().topic(topic)?.id;
                 let (partition, records) =
@@ -369,11 +411,18 @@ impl RequestAppender {
         }
     }
 
-    fn authorize<'a>(&self, rights: &'a Rights, topic: &'a str) -> Result<Authorized<'a>, AppendRejection> {
+    fn authorize<'a>(
+        &self,
+        rights: &'a Rights,
+        topic: &'a str,
+    ) -> Result<Authorized<'a>, AppendRejection> {
         rights.authorize(AclOperation::Write, Resource::Topic(topic)).map_err(|denied| {
             // The message has the name of the topic, which a client must not learn from its id.
             let knows_name = self.version < TOPIC_ID_VERSION || rights.can_describe_topic(topic);
-            AppendRejection { message: knows_name.then(|| denied.to_string()), ..denied.code().into() }
+            AppendRejection {
+                message: knows_name.then(|| denied.to_string()),
+                ..denied.code().into()
+            }
         })
     }
 
@@ -400,8 +449,10 @@ impl RequestAppender {
         let header = only_batch_header(&records)?;
         // As in Kafka, bytes after the batch are ignored if they are too few for another one.
         records.truncate(header.size_in_bytes());
-        let check =
-            self.transaction.as_ref().map_or(Ok(None), |batches| batches.check_for(&partition, &records))?;
+        let check = self
+            .transaction
+            .as_ref()
+            .map_or(Ok(None), |batches| batches.check_for(&partition, &records))?;
         self.check_acks()?;
         if header.base_offset != 0 {
             return Err(AppendRejection::new(
@@ -418,13 +469,17 @@ impl RequestAppender {
             now_ms: self.broker.clock.now_ms(),
             now: self.broker.replica_manager.now(),
         };
-        let appended = partition.append(append).await.map_err(|rejection| match rejection.code {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::CORRUPT_MESSAGE => {
-                rejection
-            }
-            // A producer learns from this offset whether retention has removed its last batch.
-            _ => AppendRejection { log_start_offset: partition.reader().log_start_offset(), ..rejection },
-        })?;
+        let appended =
+            partition.append(append).await.map_err(|rejection| match rejection.code {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+                | ErrorCode::MESSAGE_TOO_LARGE
+                | ErrorCode::CORRUPT_MESSAGE => rejection,
+                // A producer learns from this offset whether retention has removed its last batch.
+                _ => AppendRejection {
+                    log_start_offset: partition.reader().log_start_offset(),
+                    ..rejection
+                },
+            })?;
         if let Some(client) = &self.client {
             let records = appended.info.last_offset.abs_diff(appended.info.first_offset) + 1;
             client.record_append(topic.name(), index, records, Instant::now());
@@ -479,7 +534,8 @@ impl RequestAppender {
         }
     }
 
-    /// Checks the first batch against the request's version (Kafka: `ProduceRequest.validateRecords`).
+    /// Checks the first batch against the request's version (Kafka:
+    /// `ProduceRequest.validateRecords`).
     fn check_first_batch(&self, records: &Bytes) -> Result<(), AppendRejection> {
         let header = only_batch_header(records)?;
 
@@ -494,25 +550,33 @@ impl RequestAppender {
     }
 }
 
-/// Whether a batch has a length or a format that no batch can have. Kafka notices that before it looks at the topic.
+/// Whether a batch has a length or a format that no batch can have. Kafka notices that before it
+/// looks at the topic.
 fn has_impossible_header(records: &Bytes) -> bool {
     let length = records.get(8..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
-    length.is_some_and(|length| length < MIN_BATCH_LENGTH) || records.get(16).is_some_and(|magic| *magic > 2)
+    length.is_some_and(|length| length < MIN_BATCH_LENGTH)
+        || records.get(16).is_some_and(|magic| *magic > 2)
 }
 
-/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for damage that a retry can cure: an
-/// impossible header, or a wrong checksum. A batch that is missing, incomplete or in an old format is INVALID_RECORD.
+/// Returns the header of a partition's batch. Producers retry CORRUPT_MESSAGE, so that is only for
+/// damage that a retry can cure: an impossible header, or a wrong checksum. A batch that is
+/// missing, incomplete or in an old format is INVALID_RECORD.
 fn only_batch_header(records: &Bytes) -> Result<BatchHeader, AppendRejection> {
     let code = ErrorCode::INVALID_RECORD;
     match BatchHeader::parse(records) {
         Ok(header) if header.size_in_bytes() == records.len() => Ok(header),
         Ok(header) if RecordBatches::new(records.clone()).take(2).count() == 1 => Ok(header),
-        Ok(_) => Err(AppendRejection::new(code, "A partition needs exactly one complete record batch.")),
+        Ok(_) => {
+            Err(AppendRejection::new(code, "A partition needs exactly one complete record batch."))
+        }
         Err(error) => Err(AppendRejection::new(code, error.to_string())),
     }
 }
 
-fn to_response(index: i32, result: Result<&Appended, &AppendRejection>) -> PartitionProduceResponse {
+fn to_response(
+    index: i32,
+    result: Result<&Appended, &AppendRejection>,
+) -> PartitionProduceResponse {
     match result {
         Ok(Appended { info, .. }) => PartitionProduceResponse {
             index,
@@ -527,10 +591,10 @@ fn to_response(index: i32, result: Result<&Appended, &AppendRejection>) -> Parti
             base_offset: -1,
             log_start_offset: refusal.log_start_offset,
             error_message: refusal.message.clone(),
-            // Clients fall back to `error_message`. A message for each record could make the response much larger than the request.
-            record_errors: each(&refusal.refused_records, |&batch_index| BatchIndexAndErrorMessage {
-                batch_index,
-                batch_index_error_message: None,
+            // Clients fall back to `error_message`. A message for each record could make the
+            // response much larger than the request.
+            record_errors: each(&refusal.refused_records, |&batch_index| {
+                BatchIndexAndErrorMessage { batch_index, batch_index_error_message: None }
             }),
             ..Default::default()
         },
@@ -542,7 +606,9 @@ fn error_response(request: &ProduceRequest, code: ErrorCode) -> ProduceResponse 
     let responses = request.topic_data.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),
         topic_id: topic.topic_id,
-        partition_responses: each(&topic.partition_data, |data| to_response(data.index, Err(&code.into()))),
+        partition_responses: each(&topic.partition_data, |data| {
+            to_response(data.index, Err(&code.into()))
+        }),
     });
     ProduceResponse { responses: responses.collect(), ..Default::default() }
 }
@@ -566,13 +632,21 @@ impl TransactionalBatches {
         version: i16,
         mut batches: Vec<(Arc<Partition>, BatchHeader)>,
     ) -> Self {
-        let producer =
-            batches.iter().find_map(|(_, header)| producer_of(header)).unwrap_or(ProducerInstance::NONE);
+        let producer = batches
+            .iter()
+            .find_map(|(_, header)| producer_of(header))
+            .unwrap_or(ProducerInstance::NONE);
         batches.retain(|(_, header)| producer_of(header) == Some(producer));
-        let batches =
-            batches.into_iter().map(|(partition, header)| (partition, header.base_sequence)).collect();
-        let verification =
-            Verification { broker, transactional_id, producer, adds_partitions: version >= ADDING_VERSION };
+        let batches = batches
+            .into_iter()
+            .map(|(partition, header)| (partition, header.base_sequence))
+            .collect();
+        let verification = Verification {
+            broker,
+            transactional_id,
+            producer,
+            adds_partitions: version >= ADDING_VERSION,
+        };
         Self { version, producer, verified: verification.run(batches).await }
     }
 
@@ -593,15 +667,25 @@ impl TransactionalBatches {
             );
         }
         // A partition is missing if this broker got it during the verification.
-        match self.verified.get(partition.name()).copied().unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)) {
+        match self
+            .verified
+            .get(partition.name())
+            .copied()
+            .unwrap_or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+        {
             Err(code @ ErrorCode::TRANSACTION_ABORTABLE) => {
-                let code = if self.version < ABORTABLE_VERSION { ErrorCode::INVALID_TXN_STATE } else { code };
+                let code = if self.version < ABORTABLE_VERSION {
+                    ErrorCode::INVALID_TXN_STATE
+                } else {
+                    code
+                };
                 refuse(code, "The partition is not in an open transaction of this producer.")
             }
             // All producers retry this error, and none looks for a new leader.
-            Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => {
-                refuse(ErrorCode::NOT_ENOUGH_REPLICAS, "The leader cannot reach the transaction coordinator.")
-            }
+            Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => refuse(
+                ErrorCode::NOT_ENOUGH_REPLICAS,
+                "The leader cannot reach the transaction coordinator.",
+            ),
             verified => Ok(verified?),
         }
     }

@@ -22,9 +22,14 @@ fn handle(context: &RequestContext, request: PushTelemetryRequest) -> PushTeleme
 
 fn receive(context: &RequestContext, request: &PushTelemetryRequest) -> Result<(), ErrorCode> {
     let broker = &context.broker;
-    let receiver = broker.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
+    let receiver =
+        broker.config.telemetry_receiver.as_ref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
     let subscription = subscription_of(context, request.client_instance_id);
-    let codec = broker.counters.clients.lock().push(request, &subscription, broker.replica_manager.now())?;
+    let codec = broker.counters.clients.lock().push(
+        request,
+        &subscription,
+        broker.replica_manager.now(),
+    )?;
     let (mut payload, limit) = (Vec::new(), broker.config.telemetry_max_bytes);
     if request.metrics.len() > limit {
         return Err(ErrorCode::TELEMETRY_TOO_LARGE);

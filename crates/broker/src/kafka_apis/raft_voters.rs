@@ -1,6 +1,7 @@
 //! AddRaftVoter, RemoveRaftVoter and UnregisterController (keys 80, 81 and 94), in all versions.
 //!
-//! This cluster has no nodes that are only controllers. It answers like a Kafka with a static quorum.
+//! This cluster has no nodes that are only controllers. It answers like a Kafka with a static
+//! quorum.
 
 use milena_protocol::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
@@ -29,8 +30,13 @@ macro_rules! refusal {
     ($response:ident, $code:ident) => {
         impl VoterResponse for $response {
             fn refusal() -> Self {
-                let reason = "The controllers cannot be changed: each broker of this cluster can become the controller.";
-                Self { error_code: ErrorCode::$code, error_message: Some(reason.to_owned()), ..Default::default() }
+                let reason = "The controllers cannot be changed: each broker of this cluster can \
+                    become the controller.";
+                Self {
+                    error_code: ErrorCode::$code,
+                    error_message: Some(reason.to_owned()),
+                    ..Default::default()
+                }
             }
         }
     };

@@ -1,4 +1,5 @@
-//! SaslHandshake (key 17), versions 0 and 1, on a listener without SASL. `network::login` handles this request during a login.
+//! SaslHandshake (key 17), versions 0 and 1, on a listener without SASL. `network::login` handles
+//! this request during a login.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};

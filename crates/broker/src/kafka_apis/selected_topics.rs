@@ -18,7 +18,8 @@ pub(crate) const APIS_WITH_TOPICS: [ApiKey; 6] = [
     ApiKey::TxnOffsetCommit,
 ];
 
-/// Whether a request names a topic, by name or by id. False for a malformed request, which its handler reports.
+/// Whether a request names a topic, by name or by id. False for a malformed request, which its
+/// handler reports.
 pub(super) fn names_topic(context: &RequestContext, body: &Decoder, topic: &str) -> bool {
     let topic_id = context.broker.metadata_cache.load().topic(topic).map(|topic| topic.id);
     let is_it = |name: &str, id: Uuid| name == topic || Some(id) == topic_id;
@@ -32,25 +33,29 @@ fn any_topic(
     is_it: &dyn Fn(&str, Uuid) -> bool,
 ) -> Result<bool, DecodeError> {
     Ok(match api {
-        ApiKey::Produce => {
-            ProduceRequest::decode(body, version)?.topic_data.iter().any(|t| is_it(&t.name, t.topic_id))
-        }
+        ApiKey::Produce => ProduceRequest::decode(body, version)?
+            .topic_data
+            .iter()
+            .any(|t| is_it(&t.name, t.topic_id)),
         ApiKey::Fetch => {
             FetchRequest::decode(body, version)?.topics.iter().any(|t| is_it(&t.topic, t.topic_id))
         }
-        ApiKey::ListOffsets => {
-            ListOffsetsRequest::decode(body, version)?.topics.iter().any(|t| is_it(&t.name, Uuid::ZERO))
-        }
+        ApiKey::ListOffsets => ListOffsetsRequest::decode(body, version)?
+            .topics
+            .iter()
+            .any(|t| is_it(&t.name, Uuid::ZERO)),
         // No list means all topics.
         ApiKey::Metadata => MetadataRequest::decode(body, version)?.topics.is_none_or(|topics| {
             topics.iter().any(|t| is_it(t.name.as_deref().unwrap_or_default(), t.topic_id))
         }),
-        ApiKey::OffsetCommit => {
-            OffsetCommitRequest::decode(body, version)?.topics.iter().any(|t| is_it(&t.name, t.topic_id))
-        }
-        ApiKey::TxnOffsetCommit => {
-            TxnOffsetCommitRequest::decode(body, version)?.topics.iter().any(|t| is_it(&t.name, t.topic_id))
-        }
+        ApiKey::OffsetCommit => OffsetCommitRequest::decode(body, version)?
+            .topics
+            .iter()
+            .any(|t| is_it(&t.name, t.topic_id)),
+        ApiKey::TxnOffsetCommit => TxnOffsetCommitRequest::decode(body, version)?
+            .topics
+            .iter()
+            .any(|t| is_it(&t.name, t.topic_id)),
         _ => false,
     })
 }

@@ -24,15 +24,20 @@ async fn handle(
     match ShareSessionRequest::begin(&context, rights, sender, request.share_session_epoch) {
         Ok(mut begun) => {
             begun.acknowledge(&context, acknowledgements!(request), request.is_renew_ack);
-            Ok(Reply::Later(Box::pin(async move { context.reply(respond(&context, begun).await).map(Some) })))
+            Ok(Reply::Later(Box::pin(async move {
+                context.reply(respond(&context, begun).await).map(Some)
+            })))
         }
-        Err(error_code) => {
-            context.reply(ShareAcknowledgeResponse { error_code, ..Default::default() }).map(Reply::from)
-        }
+        Err(error_code) => context
+            .reply(ShareAcknowledgeResponse { error_code, ..Default::default() })
+            .map(Reply::from),
     }
 }
 
-async fn respond(context: &RequestContext, mut request: ShareSessionRequest) -> ShareAcknowledgeResponse {
+async fn respond(
+    context: &RequestContext,
+    mut request: ShareSessionRequest,
+) -> ShareAcknowledgeResponse {
     let results = request.wait_until_saved(context).await;
     let mut hints = LeaderHints::new(context);
     let responses = hints.by_topic(

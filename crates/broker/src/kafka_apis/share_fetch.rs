@@ -1,7 +1,8 @@
 //! ShareFetch (key 78), versions 1 and 2.
 //!
-//! The acknowledgements are saved first. Then the fetch waits until it can lock records, or `max_wait_ms` is over, or the next request
-//! of the session arrives. `batch_size` is ignored: the broker tracks ranges of any size.
+//! The acknowledgements are saved first. Then the fetch waits until it can lock records, or
+//! `max_wait_ms` is over, or the next request of the session arrives. `batch_size` is ignored: the
+//! broker tracks ranges of any size.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ pub(super) const API: ApiRow = row!(ShareFetchRequest, 1..=2, replies, [rights],
 
 /// The value of `share_acquire_mode` with which `max_records` also cuts a batch (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
-/// A session also keeps partitions that do not exist. It may exceed the cluster's number of partitions by this many.
+/// A session also keeps partitions that do not exist. It may exceed the cluster's number of
+/// partitions by this many.
 const MAX_UNKNOWN_PARTITIONS: usize = 500;
 
 async fn handle(
@@ -46,7 +48,8 @@ async fn handle(
             let reading = context.session.reading.clone();
             context.reply_later(async move {
                 if error_code == ErrorCode::SHARE_SESSION_LIMIT_REACHED {
-                    // The client retries immediately, so the broker delays the response to avoid a busy loop.
+                    // The client retries immediately, so the broker delays the response to avoid a
+                    // busy loop.
                     let _elapsed = timeout_at(deadline, reading.closed()).await;
                 }
                 ShareFetchResponse { error_code, ..Default::default() }
@@ -62,10 +65,13 @@ fn begin(
     rights: Rights,
 ) -> Result<ShareSessionRequest, ErrorCode> {
     let epoch = request.share_session_epoch;
-    let mut acknowledged = acknowledgements!(request).filter(|(_, batches)| batches.len() > 0).peekable();
+    let mut acknowledged =
+        acknowledgements!(request).filter(|(_, batches)| batches.len() > 0).peekable();
     let has_limits =
         [request.max_wait_ms, request.min_bytes, request.max_bytes, request.max_records] != [0; 4];
-    if (epoch == OPENING_EPOCH && acknowledged.peek().is_some()) || (request.is_renew_ack && has_limits) {
+    if (epoch == OPENING_EPOCH && acknowledged.peek().is_some())
+        || (request.is_renew_ack && has_limits)
+    {
         return Err(ErrorCode::INVALID_REQUEST);
     }
 
@@ -80,7 +86,8 @@ fn begin(
         .forgotten_topics_data
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|number| (topic.topic_id, *number)));
-    let fetched = begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
+    let fetched =
+        begun.session.update_partitions(acknowledgements!(request).map(|(key, _)| key), forgotten);
     let existing = || {
         context
             .broker
@@ -99,7 +106,8 @@ fn begin(
         context.broker.shares.close_session(&begun.session);
         return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
     }
-    // Kafka reads the mode after it has updated the session, and has no better code for an unknown one.
+    // Kafka reads the mode after it has updated the session, and has no better code for an unknown
+    // one.
     if !(0..=RECORD_LIMIT).contains(&request.share_acquire_mode) {
         return Err(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
@@ -128,24 +136,33 @@ async fn respond(
         max_bytes: usize::try_from(request.max_bytes).unwrap_or(0).min(FETCH_MAX_BYTES).min(burst),
         reservation: None,
     };
-    let mut fetch = WaitingShareFetch { context: &context, begun: &begun, reader, results: BTreeMap::new() };
+    let mut fetch =
+        WaitingShareFetch { context: &context, begun: &begun, reader, results: BTreeMap::new() };
     let throttle_time_ms = context.throttle(QuotaType::Fetch);
     let wants_records = request.max_records > 0 && request.max_bytes > 0;
     if throttle_time_ms == 0 && wants_records && request.share_session_epoch != FINAL_EPOCH {
-        fetch.run(request.share_session_epoch, u64::try_from(request.min_bytes).unwrap_or(0), deadline).await;
+        fetch
+            .run(
+                request.share_session_epoch,
+                u64::try_from(request.min_bytes).unwrap_or(0),
+                deadline,
+            )
+            .await;
     }
     for (key, code) in saved {
         fetch.results.entry(key).or_default().acknowledge_error_code = code;
     }
     let mut hints = LeaderHints::new(&context);
     let errors = |data: &PartitionData| [data.error_code, data.acknowledge_error_code];
-    let topics = hints.by_topic(fetch.results, errors, |partition_index, data, (leader_id, leader_epoch)| {
-        PartitionData {
+    let topics = hints.by_topic(
+        fetch.results,
+        errors,
+        |partition_index, data, (leader_id, leader_epoch)| PartitionData {
             partition_index,
             current_leader: LeaderIdAndEpoch { leader_id, leader_epoch },
             ..data
-        }
-    });
+        },
+    );
     let frame = context.reply(ShareFetchResponse {
         throttle_time_ms,
         acquisition_lock_timeout_ms: begun.lock_timeout_ms(),
@@ -181,9 +198,11 @@ impl WaitingShareFetch<'_> {
         let session = self.reader.session;
         loop {
             let ready = self.find_ready();
-            let is_last = Instant::now() >= deadline || session.epoch() != epoch || !self.results.is_empty();
-            let can_continue = (is_last || min_bytes <= 1 || self.estimate_bytes(&ready) >= min_bytes)
-                && self.read(ready).await;
+            let is_last =
+                Instant::now() >= deadline || session.epoch() != epoch || !self.results.is_empty();
+            let can_continue =
+                (is_last || min_bytes <= 1 || self.estimate_bytes(&ready) >= min_bytes)
+                    && self.read(ready).await;
             if is_last || !self.results.is_empty() {
                 return;
             }
@@ -198,13 +217,16 @@ impl WaitingShareFetch<'_> {
         }
     }
 
-    /// Returns partitions that have records to deliver, and adds the errors of others to the results.
+    /// Returns partitions that have records to deliver, and adds the errors of others to the
+    /// results.
     fn find_ready(&mut self) -> Vec<Arc<SharePartition>> {
         let ShareSessionRequest { session, settings, .. } = self.begun;
         let mut ready = Vec::new();
         for key in session.due_partitions() {
             let polled = self.begun.find_log(self.context, key).and_then(|log| {
-                session.poll_partition(key, settings, || attach(&self.context.broker, &session.group_id, log))
+                session.poll_partition(key, settings, || {
+                    attach(&self.context.broker, &session.group_id, log)
+                })
             });
             match polled {
                 Ok(share) => ready.extend(share),
@@ -235,8 +257,10 @@ impl WaitingShareFetch<'_> {
                     broker.counters.topics.record(key.0, &broker.metadata_cache, |traffic| {
                         traffic.bytes_out += records.len() as u64;
                     });
-                    self.results
-                        .insert(key, PartitionData { records, acquired_records, ..Default::default() });
+                    self.results.insert(
+                        key,
+                        PartitionData { records, acquired_records, ..Default::default() },
+                    );
                     self.reader.session.record_read(key);
                 }
                 Ok(ShareRead::Again) => can_continue = true,

@@ -12,7 +12,8 @@ use super::{ApiRow, RequestContext, distinct, each, row};
 use crate::authorizer::{Resource, Rights};
 use crate::coordinator::group::share_members;
 
-pub(super) const API: ApiRow = row!(ShareGroupDescribeRequest, 1..=1, waits, [rights], error_response);
+pub(super) const API: ApiRow =
+    row!(ShareGroupDescribeRequest, 1..=1, waits, [rights], error_response);
 
 async fn handle(
     context: &RequestContext,
@@ -21,15 +22,21 @@ async fn handle(
 ) -> ShareGroupDescribeResponse {
     let mut groups = Vec::new();
     for id in distinct(request.group_ids, String::clone) {
-        let group = describe(context, &id, &rights).await.unwrap_or_else(|code| failed_group(&id, code));
+        let group =
+            describe(context, &id, &rights).await.unwrap_or_else(|code| failed_group(&id, code));
         let is_requested = request.include_authorized_operations && group.error_code.is_ok();
-        let authorized_operations = rights.authorized_operations(is_requested, Resource::Group(&id));
+        let authorized_operations =
+            rights.authorized_operations(is_requested, Resource::Group(&id));
         groups.push(DescribedGroup { authorized_operations, ..group });
     }
     ShareGroupDescribeResponse { groups, ..Default::default() }
 }
 
-async fn describe(context: &RequestContext, id: &str, rights: &Rights) -> Result<DescribedGroup, ErrorCode> {
+async fn describe(
+    context: &RequestContext,
+    id: &str,
+    rights: &Rights,
+) -> Result<DescribedGroup, ErrorCode> {
     rights.authorize(AclOperation::Describe, Resource::Group(id))?;
     check_group(context, id)?;
     let response = context
@@ -49,7 +56,10 @@ fn failed_group(id: &str, error_code: ErrorCode) -> DescribedGroup {
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &ShareGroupDescribeRequest, code: ErrorCode) -> ShareGroupDescribeResponse {
+fn error_response(
+    request: &ShareGroupDescribeRequest,
+    code: ErrorCode,
+) -> ShareGroupDescribeResponse {
     ShareGroupDescribeResponse {
         groups: each(&request.group_ids, |id| failed_group(id, code)),
         ..Default::default()

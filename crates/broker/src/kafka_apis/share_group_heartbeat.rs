@@ -31,7 +31,10 @@ async fn handle(
         return failed(code, None);
     }
     if !is_valid_member_id(&request.member_id) {
-        return failed(ErrorCode::INVALID_REQUEST, Some("MemberId must have 1 to 36 characters.".to_owned()));
+        return failed(
+            ErrorCode::INVALID_REQUEST,
+            Some("MemberId must have 1 to 36 characters.".to_owned()),
+        );
     }
     for name in request.subscribed_topic_names.iter().flatten() {
         if let Err(denied) = rights.authorize(AclOperation::Describe, Resource::Topic(name)) {
@@ -48,8 +51,11 @@ async fn submit(
     let (broker, group_id) = (Arc::clone(&context.broker), request.group_id.clone());
 
     let client_id = context.head.client_id.clone().unwrap_or_default();
-    let heartbeat =
-        ShareHeartbeat { request, client_id, client_host: format!("/{}", context.session.address.ip()) };
+    let heartbeat = ShareHeartbeat {
+        request,
+        client_id,
+        client_host: format!("/{}", context.session.address.ip()),
+    };
     let pending_response = broker.groups.submit_to_share_group(&group_id, move |context, _| {
         Ok(share_members::heartbeat(context, &heartbeat))
     });

@@ -48,14 +48,16 @@ pub(super) fn missing_as_error(exists: Result<bool, ErrorCode>) -> ErrorCode {
     }
 }
 
-/// Returns each partition of a ShareFetch or ShareAcknowledge with its acknowledgements. The requests have own types with equal fields.
+/// Returns each partition of a ShareFetch or ShareAcknowledge with its acknowledgements. The
+/// requests have own types with equal fields.
 macro_rules! acknowledgements {
     ($request:ident) => {
         $request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| {
                 let batches = partition.acknowledgement_batches.iter();
-                let batches =
-                    batches.map(|batch| (batch.first_offset, batch.last_offset, &*batch.acknowledge_types));
+                let batches = batches.map(|batch| {
+                    (batch.first_offset, batch.last_offset, &*batch.acknowledge_types)
+                });
                 ((topic.topic_id, partition.partition_index), batches)
             })
         })
@@ -163,7 +165,11 @@ impl ShareSessionRequest {
     }
 }
 
-fn close_with_connection(context: &RequestContext, session: Arc<ShareSession>, permit: OwnedSemaphorePermit) {
+fn close_with_connection(
+    context: &RequestContext,
+    session: Arc<ShareSession>,
+    permit: OwnedSemaphorePermit,
+) {
     let (broker, reading) = (Arc::clone(&context.broker), context.session.reading.clone());
     context.broker.request_tasks.spawn(async move {
         let _permit = permit;

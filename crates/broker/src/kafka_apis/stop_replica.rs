@@ -7,12 +7,18 @@ use super::{ApiRow, RequestContext, row};
 use crate::control_plane::TopicOutcomes;
 use crate::control_plane::controller::wire::{STOP_REPLICA_VERSION, stop_replica};
 
-pub(super) const API: ApiRow =
-    row!(StopReplicaRequest, STOP_REPLICA_VERSION..=STOP_REPLICA_VERSION, waits, [brokers], error_code);
+pub(super) const API: ApiRow = row!(
+    StopReplicaRequest,
+    STOP_REPLICA_VERSION..=STOP_REPLICA_VERSION,
+    waits,
+    [brokers],
+    error_code
+);
 
 async fn handle(context: &RequestContext, request: StopReplicaRequest) -> StopReplicaResponse {
     let (stamp, request) = stop_replica(request);
-    match context.handle_control_request(move |handler| handler.stop_replica(stamp, &request)).await {
+    match context.handle_control_request(move |handler| handler.stop_replica(stamp, &request)).await
+    {
         Ok(outcomes) => StopReplicaResponse {
             partition_errors: outcomes
                 .into_iter()

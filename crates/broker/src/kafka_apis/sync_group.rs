@@ -13,9 +13,13 @@ pub(super) const API: ApiRow = row!(SyncGroupRequest, 0..=5, replies, [Read on g
 
 async fn handle(context: RequestContext, request: SyncGroupRequest) -> Result<Reply, CloseReason> {
     // From version 5, the request must have the protocol's type and name.
-    if context.version() >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
+    if context.version() >= 5
+        && (request.protocol_type.is_none() || request.protocol_name.is_none())
+    {
         let error_code = ErrorCode::INCONSISTENT_GROUP_PROTOCOL;
-        return context.reply(SyncGroupResponse { error_code, ..Default::default() }).map(Reply::from);
+        return context
+            .reply(SyncGroupResponse { error_code, ..Default::default() })
+            .map(Reply::from);
     }
     let sync = SyncGroup {
         group_id: request.group_id,

@@ -1,6 +1,7 @@
 //! Applies the quotas of a client to its requests (KIP-219).
 //!
-//! A client over its quota gets the response at once, with `throttle_time_ms`. Its connection is muted for that time.
+//! A client over its quota gets the response at once, with `throttle_time_ms`. Its connection is
+//! muted for that time.
 
 use std::future::poll_fn;
 use std::time::Duration;
@@ -28,7 +29,8 @@ impl RequestContext {
         i32::try_from(time.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Throttles by all quotas that apply to a response. A fetch checks `consumer_byte_rate` itself, before it reads.
+    /// Throttles by all quotas that apply to a response. A fetch checks `consumer_byte_rate`
+    /// itself, before it reads.
     pub(super) fn throttle_response(&self) -> i32 {
         let of_api = match self.api {
             ApiKey::Produce => self.throttle(QuotaType::Produce),
@@ -43,19 +45,26 @@ impl RequestContext {
     /// Counts partitions that the client creates or deletes (KIP-599).
     ///
     /// # Errors
-    /// THROTTLING_QUOTA_EXCEEDED if the client is over its quota already. Versions without this error are only throttled.
+    /// THROTTLING_QUOTA_EXCEEDED if the client is over its quota already. Versions without this
+    /// error are only throttled.
     pub(super) fn record_mutations(&self, partitions: usize) -> Result<(), ControllerError> {
-        // The controller rejects a larger creation. Counting it would lock the client out for a typo.
-        let is_possible = self.api == ApiKey::DeleteTopics || partitions <= MAX_PARTITIONS_PER_REQUEST;
-        let quota = self.quota(QuotaType::ControllerMutation).filter(|_| partitions > 0 && is_possible);
+        // The controller rejects a larger creation. Counting it would lock the client out for a
+        // typo.
+        let is_possible =
+            self.api == ApiKey::DeleteTopics || partitions <= MAX_PARTITIONS_PER_REQUEST;
+        let quota =
+            self.quota(QuotaType::ControllerMutation).filter(|_| partitions > 0 && is_possible);
         let Some(quota) = quota else { return Ok(()) };
         let is_only_throttled = matches!(
             (self.api, self.version()),
-            (ApiKey::CreateTopics, ..6) | (ApiKey::DeleteTopics, ..5) | (ApiKey::CreatePartitions, ..3)
+            (ApiKey::CreateTopics, ..6)
+                | (ApiKey::DeleteTopics, ..5)
+                | (ApiKey::CreatePartitions, ..3)
         );
         let wait = quota.throttle_time();
         if !is_only_throttled && !wait.is_zero() {
-            let message = format!("The quota controller_mutation_rate is exceeded: try again in {wait:?}.");
+            let message =
+                format!("The quota controller_mutation_rate is exceeded: try again in {wait:?}.");
             return refuse(ErrorCode::THROTTLING_QUOTA_EXCEEDED, message);
         }
         quota.record(partitions as f64);
@@ -63,8 +72,12 @@ impl RequestContext {
     }
 }
 
-/// Counts the time that a request occupies a thread, for `request_percentage`. The time in which it waits is free.
-pub(super) async fn serve_timed(quota: ClientQuota, serving: ActiveRequest) -> Result<Reply, CloseReason> {
+/// Counts the time that a request occupies a thread, for `request_percentage`. The time in which it
+/// waits is free.
+pub(super) async fn serve_timed(
+    quota: ClientQuota,
+    serving: ActiveRequest,
+) -> Result<Reply, CloseReason> {
     Ok(match timed(quota.clone(), serving).await? {
         Reply::Later(later) => Reply::Later(timed(quota, later)),
         Reply::InTurn(later) => Reply::InTurn(timed(quota, later)),
@@ -72,6 +85,11 @@ pub(super) async fn serve_timed(quota: ClientQuota, serving: ActiveRequest) -> R
     })
 }
 
-fn timed<T: 'static>(quota: ClientQuota, mut future: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
-    Box::pin(poll_fn(move |task| ClientQuota::record_time(Some(&quota), || future.as_mut().poll(task))))
+fn timed<T: 'static>(
+    quota: ClientQuota,
+    mut future: BoxFuture<'static, T>,
+) -> BoxFuture<'static, T> {
+    Box::pin(poll_fn(move |task| {
+        ClientQuota::record_time(Some(&quota), || future.as_mut().poll(task))
+    }))
 }

@@ -1,11 +1,12 @@
 //! TxnOffsetCommit (key 28), versions 0 to 6.
 //!
-//! The group coordinator verifies the transaction like the leader of any partition. The offsets take effect with the commit marker.
+//! The group coordinator verifies the transaction like the leader of any partition. The offsets
+//! take effect with the commit marker.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    OffsetCommitValue, TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
+    OffsetCommitValue, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 use milena_protocol::records::NO_SEQUENCE;
 use milena_security::acl::AclOperation;
@@ -52,7 +53,8 @@ async fn handle(
                 metadata: sent.committed_metadata.unwrap_or_default(),
                 ..Default::default()
             };
-            result.error_code = accept_offset(context, &known, sent.partition_index, offset, &mut accepted);
+            result.error_code =
+                accept_offset(context, &known, sent.partition_index, offset, &mut accepted);
         }
     }
     let results = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -77,8 +79,11 @@ async fn commit(
     }
 
     let broker = &context.broker;
-    let number =
-        broker.groups.runtime().partition_for(&request.group_id).ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let number = broker
+        .groups
+        .runtime()
+        .partition_for(&request.group_id)
+        .ok_or(ErrorCode::NOT_COORDINATOR)?;
     let partition = broker.replica_manager.partition(OFFSETS_TOPIC, number)?;
     let producer = ProducerInstance::new(request.producer_id, request.producer_epoch);
     let verification = Verification {
@@ -123,15 +128,24 @@ fn commit_error(error: ErrorCode, version: i16) -> ErrorCode {
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => {
             ErrorCode::INVALID_COMMIT_OFFSET_SIZE
         }
-        ErrorCode::TRANSACTION_ABORTABLE if version < ABORTABLE_VERSION => ErrorCode::INVALID_TXN_STATE,
-        ErrorCode::GROUP_ID_NOT_FOUND if version < TOPIC_ID_VERSION => ErrorCode::ILLEGAL_GENERATION,
-        ErrorCode::STALE_MEMBER_EPOCH if version < TOPIC_ID_VERSION => ErrorCode::ILLEGAL_GENERATION,
+        ErrorCode::TRANSACTION_ABORTABLE if version < ABORTABLE_VERSION => {
+            ErrorCode::INVALID_TXN_STATE
+        }
+        ErrorCode::GROUP_ID_NOT_FOUND if version < TOPIC_ID_VERSION => {
+            ErrorCode::ILLEGAL_GENERATION
+        }
+        ErrorCode::STALE_MEMBER_EPOCH if version < TOPIC_ID_VERSION => {
+            ErrorCode::ILLEGAL_GENERATION
+        }
         _ => error,
     }
 }
 
 /// The response to a request that fails as a whole.
-fn error_response(request: &TxnOffsetCommitRequest, error_code: ErrorCode) -> TxnOffsetCommitResponse {
+fn error_response(
+    request: &TxnOffsetCommitRequest,
+    error_code: ErrorCode,
+) -> TxnOffsetCommitResponse {
     let topics = each(&request.topics, |topic| TxnOffsetCommitResponseTopic {
         name: topic.name.clone(),
         topic_id: topic.topic_id,

@@ -1,7 +1,8 @@
 //! UnregisterBroker (key 64), version 0. Handled by the controller.
 //!
-//! Removes a dead broker from the fenced brokers and the voters, so that it gets no replicas of new topics. Unlike here, Kafka also allows
-//! removing a live broker, which then disappears from the metadata.
+//! Removes a dead broker from the fenced brokers and the voters, so that it gets no replicas of new
+//! topics. Unlike here, Kafka also allows removing a live broker, which then disappears from the
+//! metadata.
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
@@ -11,7 +12,10 @@ use super::{ApiRow, RequestContext, error_fields, row};
 pub(super) const API: ApiRow =
     row!(UnregisterBrokerRequest, 0..=0, waits, [Alter on cluster], error_response);
 
-async fn handle(context: &RequestContext, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+async fn handle(
+    context: &RequestContext,
+    request: UnregisterBrokerRequest,
+) -> UnregisterBrokerResponse {
     if let Some(response) = context.forward(&request, error_response).await {
         return response;
     }

@@ -13,8 +13,13 @@ pub(super) const API: ApiRow = row!(
     error_code
 );
 
-async fn handle(context: &RequestContext, request: UpdateMetadataRequest) -> UpdateMetadataResponse {
+async fn handle(
+    context: &RequestContext,
+    request: UpdateMetadataRequest,
+) -> UpdateMetadataResponse {
     let (stamp, update) = metadata_update(request);
-    let done = context.handle_control_request(move |handler| handler.update_metadata(stamp, &update)).await;
+    let done = context
+        .handle_control_request(move |handler| handler.update_metadata(stamp, &update))
+        .await;
     UpdateMetadataResponse { error_code: done.err().unwrap_or_default() }
 }

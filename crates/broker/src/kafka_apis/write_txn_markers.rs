@@ -1,7 +1,7 @@
 //! WriteTxnMarkers (key 27), versions 1 and 2.
 //!
-//! Transaction coordinators send this request, and so do admin clients that abort a hanging transaction. The response waits for the in-sync
-//! replicas.
+//! Transaction coordinators send this request, and so do admin clients that abort a hanging
+//! transaction. The response waits for the in-sync replicas.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +36,9 @@ async fn handle(
     }
     let sender = context.head.client_id.as_deref().filter(|_| context.session.is_broker);
     let cluster = context.broker.registry.cluster_state();
-    let existing =
-        |topic: &str, number| cluster.partition(topic, number).map(|_| TopicPartition::new(topic, number));
+    let existing = |topic: &str, number| {
+        cluster.partition(topic, number).map(|_| TopicPartition::new(topic, number))
+    };
     let mut markers = Vec::new();
     for requested in &request.markers {
         let marker = TxnMarker {
@@ -50,23 +51,30 @@ async fn handle(
         };
         let mut partitions = BTreeSet::new();
         for topic in &requested.topics {
-            partitions
-                .extend(topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)));
+            partitions.extend(
+                topic.partition_indexes.iter().filter_map(|number| existing(&topic.name, *number)),
+            );
         }
         let written = write_markers(&context.broker, marker, partitions, sender).await;
         markers.push(result(requested, |topic, number| {
-            existing(topic, number).map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |name| written[&name])
+            existing(topic, number)
+                .map_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, |name| written[&name])
         }));
     }
     WriteTxnMarkersResponse { markers }
 }
 
-fn result(marker: &WritableTxnMarker, error_of: impl Fn(&str, i32) -> ErrorCode) -> WritableTxnMarkerResult {
+fn result(
+    marker: &WritableTxnMarker,
+    error_of: impl Fn(&str, i32) -> ErrorCode,
+) -> WritableTxnMarkerResult {
     let topics = each(&marker.topics, |topic| WritableTxnMarkerTopicResult {
         name: topic.name.clone(),
-        partitions: each(&topic.partition_indexes, |&partition_index| WritableTxnMarkerPartitionResult {
-            partition_index,
-            error_code: error_of(&topic.name, partition_index),
+        partitions: each(&topic.partition_indexes, |&partition_index| {
+            WritableTxnMarkerPartitionResult {
+                partition_index,
+                error_code: error_of(&topic.name, partition_index),
+            }
         }),
     });
     WritableTxnMarkerResult { producer_id: marker.producer_id, topics }
@@ -74,5 +82,7 @@ fn result(marker: &WritableTxnMarker, error_of: impl Fn(&str, i32) -> ErrorCode)
 
 /// The response to a request that fails as a whole.
 fn error_response(request: &WriteTxnMarkersRequest, code: ErrorCode) -> WriteTxnMarkersResponse {
-    WriteTxnMarkersResponse { markers: each(&request.markers, |marker| result(marker, |_, _| code)) }
+    WriteTxnMarkersResponse {
+        markers: each(&request.markers, |marker| result(marker, |_, _| code)),
+    }
 }

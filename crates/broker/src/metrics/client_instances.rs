@@ -10,7 +10,8 @@ use milena_protocol::{ErrorCode, Uuid};
 use super::MetricsWriter;
 use crate::configs::ClientSubscription;
 
-/// The maximum number of tracked clients, as in Kafka. A further client replaces the one that expires first.
+/// The maximum number of tracked clients, as in Kafka. A further client replaces the one that
+/// expires first.
 const INSTANCES_MAX: usize = 16_384;
 
 #[derive(Debug, Default)]
@@ -42,7 +43,8 @@ impl ClientInstances {
         }
         if self.instances.len() >= INSTANCES_MAX
             && !self.instances.contains_key(&id)
-            && let Some((&first, _)) = self.instances.iter().min_by_key(|(_, instance)| instance.expires_at)
+            && let Some((&first, _)) =
+                self.instances.iter().min_by_key(|(_, instance)| instance.expires_at)
         {
             self.instances.remove(&first);
         }
@@ -97,8 +99,10 @@ impl ClientInstances {
     }
 
     pub(crate) fn write(&self, now: Duration, out: &mut MetricsWriter<'_>) {
-        let live =
-            self.instances.values().filter(|instance| !instance.has_terminated && now < instance.expires_at);
+        let live = self
+            .instances
+            .values()
+            .filter(|instance| !instance.has_terminated && now < instance.expires_at);
         out.group("kafka.server:type=client-metrics")
             .gauge("instance-count", live.count(), "Clients with telemetry.")
             .gauge(

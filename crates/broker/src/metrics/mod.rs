@@ -1,6 +1,7 @@
 //! The metrics of a broker, and those that clients push to it.
 //!
-//! Requests and batches only change the [`BrokerCounters`]. `node/broker_metrics.rs` writes them into a snapshot, with the gauges.
+//! Requests and batches only change the [`BrokerCounters`]. `node/broker_metrics.rs` writes them
+//! into a snapshot, with the gauges.
 
 mod client_instances;
 
@@ -41,7 +42,11 @@ impl<'a> MetricsWriter<'a> {
     }
 
     pub(crate) fn label(&mut self, name: &str, value: impl Display) -> MetricsWriter<'_> {
-        MetricsWriter { metrics: self.metrics, group: self.group, labels: self.labels.with(name, value) }
+        MetricsWriter {
+            metrics: self.metrics,
+            group: self.group,
+            labels: self.labels.with(name, value),
+        }
     }
 
     pub(crate) fn add(
@@ -71,14 +76,33 @@ impl<'a> MetricsWriter<'a> {
         self.add(MetricKind::Gauge, name, value.try_into().unwrap_or(i64::MAX) as f64, help)
     }
 
-    pub(crate) fn counter(&mut self, name: &'static str, value: u64, help: &'static str) -> &mut Self {
+    pub(crate) fn counter(
+        &mut self,
+        name: &'static str,
+        value: u64,
+        help: &'static str,
+    ) -> &mut Self {
         self.add(MetricKind::Counter, name, value as f64, help)
     }
 }
 
 /// The upper limits of the buckets of `TotalTimeMs`.
-const BUCKETS_MS: [f64; 14] =
-    [0.25, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1_000.0, 5_000.0, 30_000.0, f64::INFINITY];
+const BUCKETS_MS: [f64; 14] = [
+    0.25,
+    1.0,
+    2.5,
+    5.0,
+    10.0,
+    25.0,
+    50.0,
+    100.0,
+    250.0,
+    500.0,
+    1_000.0,
+    5_000.0,
+    30_000.0,
+    f64::INFINITY,
+];
 
 /// Requests, their times and their errors, by API. Kafka: `RequestMetrics`.
 #[derive(Debug, Default)]
@@ -127,7 +151,8 @@ impl RequestMetrics {
                     "Error codes in responses, including NONE.",
                 );
             }
-            let (name, help) = ("TotalTimeMs", "Milliseconds from a request until its response is ready.");
+            let (name, help) =
+                ("TotalTimeMs", "Milliseconds from a request until its response is ready.");
             let mut requests = 0.0;
             for (limit, count) in BUCKETS_MS.into_iter().zip(counts.by_time) {
                 requests += count as f64;
@@ -153,7 +178,12 @@ pub(crate) struct TopicTraffic {
 }
 
 impl TopicMetrics {
-    pub(crate) fn record(&self, topic: Uuid, metadata: &MetadataCache, add: impl FnOnce(&mut TopicTraffic)) {
+    pub(crate) fn record(
+        &self,
+        topic: Uuid,
+        metadata: &MetadataCache,
+        add: impl FnOnce(&mut TopicTraffic),
+    ) {
         let mut topics = self.0.lock();
         // Deleted topics are removed before the table grows.
         if topics.len() == topics.capacity() && !topics.contains_key(&topic) {
@@ -169,7 +199,11 @@ impl TopicMetrics {
         for (id, traffic) in topics {
             let Some(topic) = metadata.topic_by_id(id) else { continue };
             out.label("topic", &topic.name)
-                .counter("MessagesInPerSec", traffic.messages_in, "Records that producers have appended.")
+                .counter(
+                    "MessagesInPerSec",
+                    traffic.messages_in,
+                    "Records that producers have appended.",
+                )
                 .counter("BytesInPerSec", traffic.bytes_in, "Bytes that producers have appended.")
                 .counter("BytesOutPerSec", traffic.bytes_out, "Bytes that consumers have read.")
                 .counter(

@@ -19,8 +19,8 @@ use super::in_memory::{InMemoryConnector, InMemoryListener};
 use super::login::PendingLogins;
 use super::transport::Socket;
 use super::{
-    ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler, SharedListenerSecurity,
-    stopped,
+    ConnectionSession, ListenerContext, ListenerSecurity, PeerLog, RequestHandler,
+    SharedListenerSecurity, stopped,
 };
 use crate::BrokerError;
 use crate::configs::{ListenerConfig, QuotaType, SharedConfigs, SocketConfig};
@@ -29,7 +29,8 @@ use crate::metrics::MetricsWriter;
 use crate::tasks::open_files::max_connections_of;
 use crate::tasks::{BoxFuture, ClientMemory, Clock, TaskGate};
 
-/// Pause after an error of `accept`. Usually the process has no file descriptors left, and trying again at once would only use CPU time.
+/// Pause after an error of `accept`. Usually the process has no file descriptors left, and trying
+/// again at once would only use CPU time.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -66,7 +67,8 @@ impl BoundListener {
     }
 }
 
-/// Accepts connections for a broker. Dropping it closes its ports at once, and all connections soon after.
+/// Accepts connections for a broker. Dropping it closes its ports at once, and all connections soon
+/// after.
 #[derive(Debug)]
 pub(crate) struct SocketServer {
     stop: watch::Sender<bool>,
@@ -79,14 +81,18 @@ pub(crate) struct SocketServer {
 }
 
 impl SocketServer {
-    /// Opens the port of a listener, so that its address is known before the broker accepts connections.
+    /// Opens the port of a listener, so that its address is known before the broker accepts
+    /// connections.
     pub(crate) fn bind(
         config: &ListenerConfig,
         host: &Host,
         is_for_clients: bool,
     ) -> Result<BoundListener, BrokerError> {
-        let failed =
-            |source| BrokerError::Bind { listener: config.name.clone(), address: config.bind, source };
+        let failed = |source| BrokerError::Bind {
+            listener: config.name.clone(),
+            address: config.bind,
+            source,
+        };
         let socket = host.bind(&config.name, config.bind, is_for_clients).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
         Ok(BoundListener {
@@ -119,12 +125,14 @@ impl SocketServer {
                 true => ConnectionQuotas::new(config, configs.clone(), limit),
                 false => ConnectionQuotas::for_brokers(config, limit),
             };
-            // Each listener has its own limit, so that clients cannot block connections from other brokers (KIP-402).
+            // Each listener has its own limit, so that clients cannot block connections from other
+            // brokers (KIP-402).
             let shared = Arc::new(ListenerContext {
                 handler: handler.clone(),
                 config: config.clone(),
                 log: PeerLog::new(),
-                // Requests between brokers must not wait for clients' requests. Kafka's control plane has no memory limit either.
+                // Requests between brokers must not wait for clients' requests. Kafka's control
+                // plane has no memory limit either.
                 request_memory: match listener.is_for_clients {
                     true => of_clients.clone(),
                     false => ClientMemory::new(usize::MAX),
@@ -142,16 +150,24 @@ impl SocketServer {
         };
         Self {
             #[cfg(any(test, feature = "simulation"))]
-            in_memory: listeners.iter().map(|listener| listener.in_memory.connector.clone()).collect(),
+            in_memory: listeners
+                .iter()
+                .map(|listener| listener.in_memory.connector.clone())
+                .collect(),
             acceptors: listeners.into_iter().map(start).collect(),
             stop,
             connections,
         }
     }
 
-    /// Connects to the listener with this index, without a socket. A writer waits while `buffer_bytes` are unread.
+    /// Connects to the listener with this index, without a socket. A writer waits while
+    /// `buffer_bytes` are unread.
     #[cfg(any(test, feature = "simulation"))]
-    pub(crate) fn connect_in_memory(&self, listener: usize, buffer_bytes: usize) -> tokio::io::DuplexStream {
+    pub(crate) fn connect_in_memory(
+        &self,
+        listener: usize,
+        buffer_bytes: usize,
+    ) -> tokio::io::DuplexStream {
         self.in_memory[listener].connect(buffer_bytes)
     }
 
@@ -165,7 +181,8 @@ impl SocketServer {
         }
     }
 
-    /// Stops accepting connections, waits up to `grace` for the responses to requests that were read, and closes all connections.
+    /// Stops accepting connections, waits up to `grace` for the responses to requests that were
+    /// read, and closes all connections.
     pub(crate) async fn shutdown(mut self, grace: Duration) {
         self.stop.send_replace(true);
         let drained = async {
@@ -182,7 +199,8 @@ impl SocketServer {
 #[derive(Debug)]
 struct Acceptor {
     task: JoinHandle<()>,
-    /// The task's future, which owns the socket. An abort alone would keep the port open until the runtime runs the task again.
+    /// The task's future, which owns the socket. An abort alone would keep the port open until the
+    /// runtime runs the task again.
     accepting: Weak<Mutex<Option<BoxFuture<'static, ()>>>>,
 }
 
@@ -191,7 +209,10 @@ impl Acceptor {
         let shared = Arc::new(Mutex::new(Some(accepting)));
         let accepting = Arc::downgrade(&shared);
         let task = gate.spawn(poll_fn(move |context| {
-            shared.lock().as_mut().map_or(Poll::Ready(()), |accepting| accepting.as_mut().poll(context))
+            shared
+                .lock()
+                .as_mut()
+                .map_or(Poll::Ready(()), |accepting| accepting.as_mut().poll(context))
         }));
         Self { task, accepting }
     }
@@ -234,7 +255,8 @@ async fn accept(shared: Arc<ListenerContext>, mut listener: BoundListener) {
                 Err(error) => {
                     if warned_at.is_none_or(|at| at.elapsed() >= ACCEPT_WARNING_INTERVAL) {
                         warned_at = Some(Instant::now());
-                        tracing::warn!(listener = %name, %error, "cannot accept connections: check the limit of open files (`ulimit -n`)");
+                        tracing::warn!(listener = %name, %error, "cannot accept connections: check the limit of open files (`ulimit \
+                            -n`)");
                     }
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
@@ -258,14 +280,16 @@ fn spawn_connection(
     let gate = shared.gate.clone();
     shared.quotas.clone().add(session.address, |place| {
         place.set_logging_in(pending_login.is_some());
-        connections
-            .spawn(gate.guard(async move { serve(&shared, stream, session, place, pending_login).await }))
+        connections.spawn(
+            gate.guard(async move { serve(&shared, stream, session, place, pending_login).await }),
+        )
     });
 }
 
 impl ListenerContext {
-    /// Waits for the limits of the broker and of the listener. The acceptor takes no other connection meanwhile. Returns the time that this
-    /// connection must wait for the quota of its address, or `None` if it must be closed.
+    /// Waits for the limits of the broker and of the listener. The acceptor takes no other
+    /// connection meanwhile. Returns the time that this connection must wait for the quota of its
+    /// address, or `None` if it must be closed.
     pub(super) async fn admit(
         &self,
         listener: &str,
@@ -273,7 +297,8 @@ impl ListenerContext {
         is_client: bool,
     ) -> Option<Duration> {
         let checked = if is_client { self.check_client(address).await } else { Ok(Duration::ZERO) };
-        let delay = checked.inspect_err(|reason| self.log.closed(listener, address, reason)).ok()?;
+        let delay =
+            checked.inspect_err(|reason| self.log.closed(listener, address, reason)).ok()?;
         if let Some(evicted) = self.quotas.make_room().await {
             self.log.closed(listener, evicted.address, &evicted.reason);
         }
@@ -289,7 +314,9 @@ impl ListenerContext {
             delay = quota.throttle_time();
             if delay > self.config.quota_window_size {
                 quota.record(-1.0);
-                return Err("the quota connection_creation_rate of the address is exceeded".to_owned());
+                return Err(
+                    "the quota connection_creation_rate of the address is exceeded".to_owned()
+                );
             }
         }
         let rate = self

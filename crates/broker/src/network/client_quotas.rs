@@ -1,6 +1,7 @@
 //! [`ClientQuotaManager`]: measures the rates of clients, and computes how long they must pause.
 //!
-//! Each rate is a token bucket. A burst gets the same pause as with Kafka's sampled windows, but a steady client is throttled evenly.
+//! Each rate is a token bucket. A burst gets the same pause as with Kafka's sampled windows, but a
+//! steady client is throttled evenly.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::IpAddr;
@@ -14,7 +15,8 @@ use tokio::time::Instant;
 use super::session::ConnectionSession;
 use crate::configs::{QuotaType, SharedConfigs, SocketConfig};
 
-/// Clients choose their ids, so the number of buckets needs a limit. Further clients share one bucket for each type of quota.
+/// Clients choose their ids, so the number of buckets needs a limit. Further clients share one
+/// bucket for each type of quota.
 const MAX_BUCKETS: usize = 100_000;
 /// Interval for removing the buckets of idle clients.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,7 +53,8 @@ impl QuotaBucket {
 
 impl ClientQuotaManager {
     pub(crate) fn new(config: &SocketConfig, configs: SharedConfigs) -> Arc<Self> {
-        let buckets = Mutex::new(QuotaBuckets { by_key: HashMap::default(), swept_at: Instant::now() });
+        let buckets =
+            Mutex::new(QuotaBuckets { by_key: HashMap::default(), swept_at: Instant::now() });
         let (window, window_count) = (config.quota_window_size, config.quota_window_num);
         Arc::new(Self { configs, window, window_count, hasher: RandomState::new(), buckets })
     }
@@ -63,8 +66,11 @@ impl ClientQuotaManager {
         session: &ConnectionSession,
         client_id: &str,
     ) -> Option<ClientQuota> {
-        let (rate, owner) =
-            self.configs.load().quotas.of_client(quota_type, session.principal.name(), client_id)?;
+        let (rate, owner) = self.configs.load().quotas.of_client(
+            quota_type,
+            session.principal.name(),
+            client_id,
+        )?;
         (!session.is_broker).then(|| self.quota(quota_type, rate, owner))
     }
 
@@ -79,7 +85,12 @@ impl ClientQuotaManager {
     }
 
     /// Returns the quota that all clients with the same `owner` share.
-    pub(super) fn quota(self: &Arc<Self>, quota_type: QuotaType, rate: f64, owner: impl Hash) -> ClientQuota {
+    pub(super) fn quota(
+        self: &Arc<Self>,
+        quota_type: QuotaType,
+        rate: f64,
+        owner: impl Hash,
+    ) -> ClientQuota {
         ClientQuota {
             manager: Arc::clone(self),
             quota_type,
@@ -126,7 +137,8 @@ impl ClientQuota {
 
     /// Returns the amount that an idle client can use without a pause.
     pub(crate) fn burst(&self) -> f64 {
-        // Kafka divides by the complete windows, which excludes the current one. Its token bucket for mutations has all windows.
+        // Kafka divides by the complete windows, which excludes the current one. Its token bucket
+        // for mutations has all windows.
         let current = u32::from(self.quota_type != QuotaType::ControllerMutation);
         self.rate
             * self.manager.window.as_secs_f64()
@@ -161,7 +173,10 @@ mod tests {
         let quota = manager.quota(QuotaType::Produce, 10_000.0, "a");
         quota.record(150_110.0);
         assert_eq!(quota.throttle_time(), Duration::from_millis(5_011));
-        assert_eq!(manager.quota(QuotaType::Produce, 10_000.0, "b").throttle_time(), Duration::ZERO);
+        assert_eq!(
+            manager.quota(QuotaType::Produce, 10_000.0, "b").throttle_time(),
+            Duration::ZERO
+        );
         advance(Duration::from_millis(5_011)).await;
         assert_eq!(quota.throttle_time(), Duration::ZERO);
     }
@@ -173,7 +188,11 @@ mod tests {
             quota.record(500.0);
             advance(quota.throttle_time()).await;
         }
-        assert_eq!(started_at.elapsed(), Duration::from_secs(100), "110 kB, of which 10 kB are the burst");
+        assert_eq!(
+            started_at.elapsed(),
+            Duration::from_secs(100),
+            "110 kB, of which 10 kB are the burst"
+        );
     }
 
     #[tokio::test(start_paused = true)]

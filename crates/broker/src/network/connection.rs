@@ -18,15 +18,18 @@ use super::login::{Login, response_and_failure, take_secret_frame};
 use super::transport::{
     ConnectionEnd, ReadHalf, Socket, Transport, WriteBatch, WriteHalf, read_until_closed,
 };
-use super::{CloseReason, ConnectionSession, ListenerContext, LoggedName, Reply, ResponseFrame, stopped};
+use super::{
+    CloseReason, ConnectionSession, ListenerContext, LoggedName, Reply, ResponseFrame, stopped,
+};
 use crate::faults::CutProbe;
 use crate::principal::Principal;
 use crate::tasks::{BoxFuture, MemoryReservation};
 
-/// Requests up to this size need no memory reservation, and most are smaller. A larger request reserves memory only after this much has
-/// arrived, because anyone can send a large length field.
+/// Requests up to this size need no memory reservation, and most are smaller. A larger request
+/// reserves memory only after this much has arrived, because anyone can send a large length field.
 const UNRESERVED_BYTES: usize = 64 * 1024;
-/// How long a connection keeps the buffer of a large request for the next one. An idle client must not occupy memory.
+/// How long a connection keeps the buffer of a large request for the next one. An idle client must
+/// not occupy memory.
 pub(super) const LARGE_BUFFER_KEPT_FOR: Duration = Duration::from_secs(1);
 /// Responses that are ready together are written together, up to about this size.
 const WRITE_BATCH: usize = 256 * 1024;
@@ -42,7 +45,9 @@ pub(super) async fn serve(
     pending_login: Option<OwnedSemaphorePermit>,
 ) {
     let mut stopping = shared.stopping.clone();
-    let memory = Arc::new(Semaphore::new(shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS)));
+    let memory = Arc::new(Semaphore::new(
+        shared.config.max_pipelined_bytes.clamp(1, Semaphore::MAX_PERMITS),
+    ));
     let mut connection =
         Connection { shared, session: Arc::new(stranger), slot, memory, cut: stream.cut_probe() };
     let must_linger = match tokio::select! {
@@ -78,13 +83,15 @@ struct Connection<'a> {
     shared: &'a Arc<ListenerContext>,
     session: Arc<ConnectionSession>,
     slot: ConnectionSlot,
-    /// One permit for each byte of `max_pipelined_bytes`. Used by requests that are being handled, and by waiting responses.
+    /// One permit for each byte of `max_pipelined_bytes`. Used by requests that are being handled,
+    /// and by waiting responses.
     memory: Arc<Semaphore>,
     cut: Option<CutProbe>,
 }
 
 impl Drop for Connection<'_> {
-    /// Records that the broker closed the connection, which covers the case that the broker is killed.
+    /// Records that the broker closed the connection, which covers the case that the broker is
+    /// killed.
     fn drop(&mut self) {
         self.session.trace.close(false);
     }
@@ -103,7 +110,8 @@ struct RequestMemory {
 }
 
 impl<'a> Connection<'a> {
-    /// Runs the TLS handshake and the login, as far as the listener has them, and sets the principal.
+    /// Runs the TLS handshake and the login, as far as the listener has them, and sets the
+    /// principal.
     async fn open<'s>(
         &mut self,
         stream: &'s mut dyn Socket,
@@ -114,7 +122,9 @@ impl<'a> Connection<'a> {
         let mut buffer = BytesMut::new();
         let user = match &mut login {
             Some(login) => Some(
-                login.run(&mut *transport.read, &mut *transport.write, &mut buffer, &self.session).await?,
+                login
+                    .run(&mut *transport.read, &mut *transport.write, &mut buffer, &self.session)
+                    .await?,
             ),
             None => transport.user.take(),
         };
@@ -128,7 +138,8 @@ impl<'a> Connection<'a> {
         Ok(OpenedConnection { transport, login, buffer })
     }
 
-    /// Returns true if the connection ends with an error, and the client may not have read the last responses yet.
+    /// Returns true if the connection ends with an error, and the client may not have read the last
+    /// responses yet.
     async fn serve_requests(&self, opened: OpenedConnection<'_, '_>) -> bool {
         let OpenedConnection { mut transport, login, buffer } = opened;
         let (replies, queue) = mpsc::channel(self.shared.config.max_pipelined_requests.max(1));
@@ -146,9 +157,14 @@ impl<'a> Connection<'a> {
             if matches!(end, Err(ConnectionEnd::Gone | ConnectionEnd::Overdue(_))) {
                 return false;
             }
-            // The client has closed its side, the broker is stopping, or a request was invalid. Answer the requests before it, but do
-            // not wait for a slow client for too long.
-            (end, timeout(self.shared.config.write_timeout, writer).await.unwrap_or(Err(ConnectionEnd::Gone)))
+            // The client has closed its side, the broker is stopping, or a request was invalid.
+            // Answer the requests before it, but do not wait for a slow client for too long.
+            (
+                end,
+                timeout(self.shared.config.write_timeout, writer)
+                    .await
+                    .unwrap_or(Err(ConnectionEnd::Gone)),
+            )
         };
         if written.is_err() {
             self.log_end(&written);
@@ -161,14 +177,17 @@ impl<'a> Connection<'a> {
     fn log_end(&self, end: &Result<(), ConnectionEnd>) {
         let ConnectionSession { address, listener, trace, .. } = &*self.session;
         // A kill drops the sender, which also ends the reader without an error.
-        let is_stopping = self.shared.stopping.has_changed().is_err() || *self.shared.stopping.borrow();
+        let is_stopping =
+            self.shared.stopping.has_changed().is_err() || *self.shared.stopping.borrow();
         trace.close(matches!(end, Ok(()) | Err(ConnectionEnd::Gone)) && !is_stopping);
         match end {
             // The timeouts of the connection have ended, but the client has done nothing wrong.
             Err(_) if self.cut.as_ref().is_some_and(CutProbe::is_cut) => {
                 tracing::debug!(peer = %address, "the connection ended while an injected fault was blocking it");
             }
-            Ok(()) | Err(ConnectionEnd::Gone) => tracing::debug!(peer = %address, "the connection has ended"),
+            Ok(()) | Err(ConnectionEnd::Gone) => {
+                tracing::debug!(peer = %address, "the connection has ended")
+            }
             Err(ConnectionEnd::Fault(reason) | ConnectionEnd::Overdue(reason)) => {
                 self.shared.log.closed(listener, *address, &reason.0);
                 self.shared.handler.record_rejection(&self.session, &reason.0);
@@ -190,7 +209,8 @@ impl<'a> Connection<'a> {
         // When the last large request was complete. The buffer still has its size.
         let mut large_request_at: Option<Instant> = None;
         loop {
-            // A large request that has its memory is not delayed: other connections may wait for that memory.
+            // A large request that has its memory is not delayed: other connections may wait for
+            // that memory.
             while (request_memory.is_some() || self.wait_while_muted().await?)
                 && let Some(frame) = self.next_frame(&mut buffer, login.as_ref())?
             {
@@ -207,8 +227,8 @@ impl<'a> Connection<'a> {
                     continue;
                 }
                 if frame.len() > self.shared.config.max_pipelined_bytes {
-                    // Move the remaining bytes to a new buffer. Otherwise a small request would keep the whole large buffer in memory while
-                    // it waits.
+                    // Move the remaining bytes to a new buffer. Otherwise a small request would
+                    // keep the whole large buffer in memory while it waits.
                     buffer = BytesMut::from(&buffer[..]);
                 }
                 if !self.handle(frame, request_memory.take(), &replies).await? {
@@ -225,8 +245,9 @@ impl<'a> Connection<'a> {
                     () = stopped(&mut stopping) => return Ok(()),
                 }
             }
-            let reservation =
-                request_memory.as_ref().and_then(|request_memory| request_memory.reservation.as_ref());
+            let reservation = request_memory
+                .as_ref()
+                .and_then(|request_memory| request_memory.reservation.as_ref());
             if request_memory.is_some() {
                 self.slot.record_progress();
             }
@@ -248,11 +269,15 @@ impl<'a> Connection<'a> {
 
     /// Waits until the client is no longer throttled. Returns false if the broker stops before.
     async fn wait_while_muted(&self) -> Result<bool, CloseReason> {
-        // A pause can last for days, and the broker does not notice meanwhile that the client is gone.
+        // A pause can last for days, and the broker does not notice meanwhile that the client is
+        // gone.
         let max_idle = self.shared.config.connections_max_idle;
         while let Some(until) = self.session.mute.ends_at() {
             let pause = until - Instant::now();
-            if timeout(pause.min(max_idle), stopped(&mut self.shared.stopping.clone())).await.is_ok() {
+            if timeout(pause.min(max_idle), stopped(&mut self.shared.stopping.clone()))
+                .await
+                .is_ok()
+            {
                 return Ok(false);
             }
             if pause > max_idle {
@@ -276,7 +301,8 @@ impl<'a> Connection<'a> {
         frames.next_frame(buffer).map_err(|error| CloseReason(error.to_string()))
     }
 
-    /// Answers a frame of a repeated login (KIP-368). Returns false for a normal request within the session.
+    /// Answers a frame of a repeated login (KIP-368). Returns false for a normal request within the
+    /// session.
     async fn reauthenticate(
         &self,
         login: &mut Login<'_>,
@@ -287,8 +313,10 @@ impl<'a> Connection<'a> {
             LoginStep::Serve => return Ok(false),
             step => response_and_failure(step),
         };
-        let memory =
-            self.reserve(response.as_ref().map_or(0, Frame::len)).await.ok_or(ConnectionEnd::Gone)?;
+        let memory = self
+            .reserve(response.as_ref().map_or(0, Frame::len))
+            .await
+            .ok_or(ConnectionEnd::Gone)?;
         self.session.trace.count_queued();
         replies
             .send(QueuedReply { reply: Reply::Now(response), memory })
@@ -297,14 +325,18 @@ impl<'a> Connection<'a> {
         failure.map_or(Ok(true), |reason| Err(reason.into()))
     }
 
-    /// Reserves the memory for a large request. The memory shared with other connections comes last, so that the request holds it only
-    /// while it waits for its client.
+    /// Reserves the memory for a large request. The memory shared with other connections comes
+    /// last, so that the request holds it only while it waits for its client.
     async fn reserve_for_large_request(&self, bytes: usize) -> Option<RequestMemory> {
         let memory = self.reserve(bytes).await?;
-        Some(RequestMemory { memory, reservation: Some(self.shared.request_memory.reserve(bytes).await) })
+        Some(RequestMemory {
+            memory,
+            reservation: Some(self.shared.request_memory.reserve(bytes).await),
+        })
     }
 
-    /// Passes a request to the handler, and queues its reply. Returns false if the connection is closing.
+    /// Passes a request to the handler, and queues its reply. Returns false if the connection is
+    /// closing.
     async fn handle(
         &self,
         frame: Bytes,
@@ -314,10 +346,14 @@ impl<'a> Connection<'a> {
         let request_memory = match request_memory {
             Some(request_memory) => Some(request_memory),
             // The request is in memory already. The permits limit the requests after it.
-            None => self.reserve(frame.len()).await.map(|memory| RequestMemory { memory, reservation: None }),
+            None => self
+                .reserve(frame.len())
+                .await
+                .map(|memory| RequestMemory { memory, reservation: None }),
         };
         let Some(RequestMemory { memory, reservation }) = request_memory else { return Ok(false) };
-        // A waiting Produce request has passed its records to the log. Other requests keep their content until the response.
+        // A waiting Produce request has passed its records to the log. Other requests keep their
+        // content until the response.
         let is_produce = frame.starts_with(&(ApiKey::Produce as i16).to_be_bytes());
         let waiting_bytes = if is_produce { 0 } else { frame.len() };
         let reply = self.shared.handler.handle(self.session.clone(), frame).await?;
@@ -332,8 +368,10 @@ impl<'a> Connection<'a> {
             let Some(memory) = self.reserve(queued_bytes).await else { return false };
             replies.send(QueuedReply { reply, memory }).await.is_ok()
         };
-        // A reply above the limit of its connection keeps the common memory of its request until it is written.
-        let Some(reservation) = reservation.filter(|_| queued_bytes > self.shared.config.max_pipelined_bytes)
+        // A reply above the limit of its connection keeps the common memory of its request until it
+        // is written.
+        let Some(reservation) =
+            reservation.filter(|_| queued_bytes > self.shared.config.max_pipelined_bytes)
         else {
             return Ok(queued.await);
         };
@@ -348,20 +386,30 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Reserves `bytes`, or everything if `bytes` is above the limit. `None` if the connection is closing.
+    /// Reserves `bytes`, or everything if `bytes` is above the limit. `None` if the connection is
+    /// closing.
     async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let permits = bytes.min(self.shared.config.max_pipelined_bytes.max(1));
-        self.memory.clone().acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX)).await.ok()
+        self.memory
+            .clone()
+            .acquire_many_owned(u32::try_from(permits).unwrap_or(u32::MAX))
+            .await
+            .ok()
     }
 
     /// Reads available data. Returns false at the end of the stream.
-    async fn read_more(&self, read: ReadHalf<'_>, buffer: &mut BytesMut) -> Result<bool, ConnectionEnd> {
+    async fn read_more(
+        &self,
+        read: ReadHalf<'_>,
+        buffer: &mut BytesMut,
+    ) -> Result<bool, ConnectionEnd> {
         let max_idle = self.shared.config.connections_max_idle;
         let mut remaining = max_idle;
         loop {
             let received = timeout(remaining, read.read_buf(buffer)).await;
             if received.is_err() {
-                // A client that waits for a response is not idle, and its time starts again with that response.
+                // A client that waits for a response is not idle, and its time starts again with
+                // that response.
                 remaining = max_idle.saturating_sub(self.slot.idle_time().unwrap_or_default());
             }
             match received {
@@ -374,7 +422,9 @@ impl<'a> Connection<'a> {
                 }
                 Ok(Ok(_)) => return Ok(true),
                 // Many clients end TLS without close_notify.
-                Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof && buffer.is_empty() => {
+                Ok(Err(error))
+                    if error.kind() == io::ErrorKind::UnexpectedEof && buffer.is_empty() =>
+                {
                     return Ok(false);
                 }
                 Ok(Err(error)) => return Err(error.into()),
@@ -413,7 +463,8 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Adds more responses that are ready. If the next one is not ready, writes the others before waiting for it.
+    /// Adds more responses that are ready. If the next one is not ready, writes the others before
+    /// waiting for it.
     async fn add_ready_responses(
         &self,
         batch: &mut WriteBatch,
@@ -441,9 +492,14 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    async fn write(&self, batch: &mut WriteBatch, write: WriteHalf<'_>) -> Result<(), ConnectionEnd> {
+    async fn write(
+        &self,
+        batch: &mut WriteBatch,
+        write: WriteHalf<'_>,
+    ) -> Result<(), ConnectionEnd> {
         let limit = self.shared.config.write_timeout;
-        let not_reading = || CloseReason(format!("the client read no data of a response for {limit:?}"));
+        let not_reading =
+            || CloseReason(format!("the client read no data of a response for {limit:?}"));
         while batch.has_remaining() {
             let mut slices = [io::IoSlice::new(&[]); WRITE_BUFFERS];
             let count = batch.chunks_vectored(&mut slices);

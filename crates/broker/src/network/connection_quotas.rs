@@ -13,7 +13,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::configs::{SharedConfigs, SocketConfig};
 
-/// Minimum idle time before a connection may be closed for another one. Enough to send a first request.
+/// Minimum idle time before a connection may be closed for another one. Enough to send a first
+/// request.
 pub(super) const MIN_IDLE: Duration = Duration::from_secs(1);
 
 /// A flag in [`Activity::unanswered`]: the connection was closed for another one.
@@ -21,8 +22,8 @@ const EVICTED: usize = 1 << (usize::BITS - 1);
 
 /// Limits the connections of a listener (Kafka: `ConnectionQuotas`).
 ///
-/// In Kafka, new connections wait at the limit, so idle clients can block all others. Here a new connection replaces the one that has been
-/// idle longest, and waits only if none is idle.
+/// In Kafka, new connections wait at the limit, so idle clients can block all others. Here a new
+/// connection replaces the one that has been idle longest, and waits only if none is idle.
 #[derive(Debug)]
 pub(super) struct ConnectionQuotas {
     max_connections: usize,
@@ -76,7 +77,11 @@ pub(super) struct EvictedConnection {
 }
 
 impl ConnectionQuotas {
-    pub(super) fn new(config: &SocketConfig, configs: SharedConfigs, descriptor_limit: usize) -> Self {
+    pub(super) fn new(
+        config: &SocketConfig,
+        configs: SharedConfigs,
+        descriptor_limit: usize,
+    ) -> Self {
         Self {
             configs,
             descriptor_limit,
@@ -87,8 +92,9 @@ impl ConnectionQuotas {
         }
     }
 
-    /// Creates the limits of the listener between brokers. A low limit for clients must not cut the brokers off from each other, or keep
-    /// the controller's metadata from a broker that is starting.
+    /// Creates the limits of the listener between brokers. A low limit for clients must not cut the
+    /// brokers off from each other, or keep the controller's metadata from a broker that is
+    /// starting.
     pub(super) fn for_brokers(config: &SocketConfig, descriptor_limit: usize) -> Self {
         Self {
             max_connections: config.max_broker_connections,
@@ -105,8 +111,10 @@ impl ConnectionQuotas {
 
     /// Returns the reason to close a new connection, if its address has too many.
     pub(super) fn check_address(&self, address: SocketAddr) -> Result<(), String> {
-        let limit =
-            self.configs.broker_value("max.connections.per.ip").unwrap_or(self.max_connections_per_ip);
+        let limit = self
+            .configs
+            .broker_value("max.connections.per.ip")
+            .unwrap_or(self.max_connections_per_ip);
         let connections = self.connections.lock();
         let of_address =
             connections.by_number.values().filter(|other| other.is_of(address.ip().to_canonical()));
@@ -116,7 +124,8 @@ impl ConnectionQuotas {
         Ok(())
     }
 
-    /// Waits until there is room for a new connection. Returns the idle connection that was closed for it, if any.
+    /// Waits until there is room for a new connection. Returns the idle connection that was closed
+    /// for it, if any.
     pub(super) async fn make_room(&self) -> Option<EvictedConnection> {
         let limit = || {
             self.configs
@@ -127,8 +136,8 @@ impl ConnectionQuotas {
         while self.connections.lock().by_number.len() >= limit() {
             if let Some((address, idle)) = self.connections.lock().evict_idle() {
                 let reason = format!(
-                    "idle for {idle:?}, and max.connections={} is reached: a new connection replaces it. \
-                     For more connections, raise this setting and `ulimit -n`",
+                    "idle for {idle:?}, and max.connections={} is reached: a new connection \
+                     replaces it. For more connections, raise this setting and `ulimit -n`",
                     limit()
                 );
                 return Some(EvictedConnection { address, reason });
@@ -159,8 +168,8 @@ impl ConnectionQuotas {
             connections.by_number.insert(number, connection);
             number
         };
-        // Call it without the lock: if the runtime is shutting down, it drops the task before `spawn` returns, and that locks the
-        // connections.
+        // Call it without the lock: if the runtime is shutting down, it drops the task before
+        // `spawn` returns, and that locks the connections.
         let task = spawn(ConnectionSlot { quotas: self.clone(), number, activity });
         if let Some(connection) = self.connections.lock().by_number.get_mut(&number) {
             connection.task = Some(task);
@@ -172,16 +181,19 @@ impl Connections {
     /// Closes the connection that has been idle longest. Returns its address and idle time.
     fn evict_idle(&mut self) -> Option<(SocketAddr, Duration)> {
         loop {
-            // Evict unauthenticated connections first, because otherwise they could displace all authenticated ones.
-            let is_unauthenticated =
-                |connection: &TrackedConnection| connection.activity.is_logging_in.load(Ordering::Relaxed);
+            // Evict unauthenticated connections first, because otherwise they could displace all
+            // authenticated ones.
+            let is_unauthenticated = |connection: &TrackedConnection| {
+                connection.activity.is_logging_in.load(Ordering::Relaxed)
+            };
             let has_unauthenticated = self.by_number.values().any(is_unauthenticated);
             let candidates = self.by_number.iter().filter(|(_, connection)| {
                 connection.task.is_some() && is_unauthenticated(connection) == has_unauthenticated
             });
-            let idle =
-                candidates.filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));
-            let (idle, number) = idle.max_by_key(|(idle, number)| (*idle, std::cmp::Reverse(*number)))?;
+            let idle = candidates
+                .filter_map(|(number, connection)| Some((connection.activity.idle()?, *number)));
+            let (idle, number) =
+                idle.max_by_key(|(idle, number)| (*idle, std::cmp::Reverse(*number)))?;
             if idle < MIN_IDLE {
                 return None;
             }
@@ -221,7 +233,8 @@ impl Activity {
 }
 
 impl ConnectionSlot {
-    /// Counts a request. Returns false if the connection was closed for another one: then the request must not be handled.
+    /// Counts a request. Returns false if the connection was closed for another one: then the
+    /// request must not be handled.
     pub(super) fn count_request(&self) -> bool {
         let before = self.activity.unanswered.fetch_add(1, Ordering::AcqRel);
         self.activity.record_activity();
@@ -244,7 +257,8 @@ impl ConnectionSlot {
         self.activity.unanswered.fetch_sub(count, Ordering::AcqRel);
     }
 
-    /// Returns the time since the last request or response. `None` while there is an unanswered request.
+    /// Returns the time since the last request or response. `None` while there is an unanswered
+    /// request.
     pub(super) fn idle_time(&self) -> Option<Duration> {
         self.activity.idle()
     }
@@ -295,7 +309,8 @@ mod tests {
             timeout(MIN_IDLE / 2, quotas.make_room()).await.is_err(),
             "no connection is idle for long enough"
         );
-        // The first connection has an unanswered request. The second one was active after the third one was accepted.
+        // The first connection has an unanswered request. The second one was active after the third
+        // one was accepted.
         assert!(slots[0].count_request() && slots[1].count_request());
         advance(MIN_IDLE).await;
         slots[1].count_responses(1);

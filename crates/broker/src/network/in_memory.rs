@@ -1,6 +1,7 @@
 //! Connections in memory, for tests in virtual time.
 //!
-//! Such tests cannot use sockets. Tokio's paused clock advances as soon as all tasks wait, even while the kernel is still moving bytes.
+//! Such tests cannot use sockets. Tokio's paused clock advances as soon as all tasks wait, even
+//! while the kernel is still moving bytes.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,7 +25,8 @@ impl InMemoryConnector {
     }
 }
 
-/// The connections in memory that a listener has not accepted yet. Network faults do not affect them.
+/// The connections in memory that a listener has not accepted yet. Network faults do not affect
+/// them.
 pub(super) struct InMemoryListener {
     pub(super) connector: InMemoryConnector,
     backlog: UnboundedReceiver<DuplexStream>,

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use milena_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
-use milena_protocol::{Decoder, FrameReader, Message, Request, decode_response_header, encode_request};
+use milena_protocol::{
+    Decoder, FrameReader, Message, Request, decode_response_header, encode_request,
+};
 use milena_security::SecretBytes;
 use milena_security::hash::random_text;
 use milena_security::sasl::Mechanism;
@@ -28,12 +30,15 @@ use crate::tasks::Stream;
 
 pub(crate) use crate::faults::BROKER_CLIENT_ID;
 
-/// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes` plus one batch that may exceed it.
+/// Maximum size of a response from another broker: more than `replica.fetch.response.max.bytes`
+/// plus one batch that may exceed it.
 const MAX_RESPONSE_BYTES: usize = 256 * 1024 * 1024;
-/// The buffer of a larger response is freed when no such response has come for [`LARGE_BUFFER_KEPT_FOR`].
+/// The buffer of a larger response is freed when no such response has come for
+/// [`LARGE_BUFFER_KEPT_FOR`].
 const SMALL_RESPONSE_BYTES: usize = 16 * 1024;
 
-/// A connection to another broker for one request at a time. After a timeout, drop it: the response may still arrive.
+/// A connection to another broker for one request at a time. After a timeout, drop it: the response
+/// may still arrive.
 #[derive(Debug)]
 pub(crate) struct InterBrokerConnection {
     stream: Box<dyn Stream>,
@@ -47,11 +52,22 @@ pub(crate) struct InterBrokerConnection {
 impl InterBrokerConnection {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
         let frames = FrameReader::new(MAX_RESPONSE_BYTES);
-        Self { stream, received: BytesMut::new(), large_response_at: None, frames, next_correlation_id: 0 }
+        Self {
+            stream,
+            received: BytesMut::new(),
+            large_response_at: None,
+            frames,
+            next_correlation_id: 0,
+        }
     }
 
-    /// Sends a request and waits for its response. After an error, the connection cannot be used any more.
-    pub(crate) async fn call<R: Request>(&mut self, version: i16, request: &R) -> io::Result<R::Response> {
+    /// Sends a request and waits for its response. After an error, the connection cannot be used
+    /// any more.
+    pub(crate) async fn call<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> io::Result<R::Response> {
         self.call_as(BROKER_CLIENT_ID, version, request).await
     }
 
@@ -86,9 +102,12 @@ impl InterBrokerConnection {
             self.large_response_at = Some(Instant::now());
         }
         let mut decoder = Decoder::new(response);
-        let answered = decode_response_header(&mut decoder, R::API_KEY, version).map_err(invalid)?;
+        let answered =
+            decode_response_header(&mut decoder, R::API_KEY, version).map_err(invalid)?;
         if answered != id {
-            return Err(invalid(format!("the response has correlation id {answered}: expected {id}")));
+            return Err(invalid(format!(
+                "the response has correlation id {answered}: expected {id}"
+            )));
         }
         R::Response::decode(&mut decoder, version).map_err(invalid)
     }
@@ -122,8 +141,14 @@ impl BrokerConnector {
     /// Connects to the broker `id`.
     ///
     /// # Errors
-    /// [`io::ErrorKind::PermissionDenied`] if one end does not accept the other, or an error of the network.
-    pub(crate) async fn connect(&self, id: i32, host: &str, port: u16) -> io::Result<InterBrokerConnection> {
+    /// [`io::ErrorKind::PermissionDenied`] if one end does not accept the other, or an error of the
+    /// network.
+    pub(crate) async fn connect(
+        &self,
+        id: i32,
+        host: &str,
+        port: u16,
+    ) -> io::Result<InterBrokerConnection> {
         #[cfg(any(test, feature = "simulation"))]
         if let Some(connecting) =
             crate::tasks::world::current().map(|(world, from)| world.connect(from, host, port))
@@ -132,7 +157,9 @@ impl BrokerConnector {
         }
         let stream = self.host.connect(id, host, port).await?;
         stream.set_nodelay(true)?;
-        let Some(login) = &self.login else { return Ok(InterBrokerConnection::new(Box::new(stream))) };
+        let Some(login) = &self.login else {
+            return Ok(InterBrokerConnection::new(Box::new(stream)));
+        };
         Box::pin(log_in(login, stream, host)).await.map_err(|error| {
             let error = explain(&error).map_or(error, denied);
             if error.kind() == io::ErrorKind::PermissionDenied {
@@ -143,17 +170,22 @@ impl BrokerConnector {
     }
 }
 
-async fn log_in(login: &BrokerLogin, stream: FaultyStream, host: &str) -> io::Result<InterBrokerConnection> {
+async fn log_in(
+    login: &BrokerLogin,
+    stream: FaultyStream,
+    host: &str,
+) -> io::Result<InterBrokerConnection> {
     let user = login.user_at(stream.local_addr()?);
     let mut connection = InterBrokerConnection::new(match login.tls.clone() {
-        Some(tls) => {
-            Box::new(TlsConnector::from(tls).connect(server_name(host).map_err(denied)?, stream).await?)
-        }
+        Some(tls) => Box::new(
+            TlsConnector::from(tls).connect(server_name(host).map_err(denied)?, stream).await?,
+        ),
         None => Box::new(stream),
     });
     let mechanism = login.mechanism.name();
-    let response =
-        connection.call(HANDSHAKE_VERSION, &SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
+    let response = connection
+        .call(HANDSHAKE_VERSION, &SaslHandshakeRequest { mechanism: mechanism.to_owned() })
+        .await?;
     if !response.error_code.is_ok() {
         return Err(denied(format!(
             "it offers the mechanisms {:?}, and not {mechanism}",
@@ -172,9 +204,15 @@ async fn log_in(login: &BrokerLogin, stream: FaultyStream, host: &str) -> io::Re
     Ok(connection)
 }
 
-async fn authenticate(connection: &mut InterBrokerConnection, token: SecretBytes) -> io::Result<Bytes> {
+async fn authenticate(
+    connection: &mut InterBrokerConnection,
+    token: SecretBytes,
+) -> io::Result<Bytes> {
     let response = connection
-        .call(AUTHENTICATE_VERSION, &SaslAuthenticateRequest { auth_bytes: Bytes::from_owner(token) })
+        .call(
+            AUTHENTICATE_VERSION,
+            &SaslAuthenticateRequest { auth_bytes: Bytes::from_owner(token) },
+        )
         .await?;
     if response.error_code.is_ok() {
         Ok(response.auth_bytes)
@@ -187,14 +225,16 @@ fn denied(reason: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
     io::Error::new(io::ErrorKind::PermissionDenied, reason)
 }
 
-/// The range of the limit for the connections to one broker. Each transaction that waits for a slow replica occupies one.
+/// The range of the limit for the connections to one broker. Each transaction that waits for a slow
+/// replica occupies one.
 const MIN_LIMIT: usize = 8;
 const MAX_LIMIT: usize = 256;
-/// A pool may use the listener's connection limit divided by this number. The rest is for other pools and for replication.
+/// A pool may use the listener's connection limit divided by this number. The rest is for other
+/// pools and for replication.
 const LISTENER_SHARE: usize = 16;
 
-/// Opens connections when requests need them, and keeps them for later requests. Requests that wait for replication must not
-/// wait for each other.
+/// Opens connections when requests need them, and keeps them for later requests. Requests that wait
+/// for replication must not wait for each other.
 #[derive(Debug)]
 pub(crate) struct ConnectionPool {
     connector: BrokerConnector,
@@ -224,10 +264,16 @@ impl ConnectionPool {
     /// `max_connections` is the limit of the other brokers' listeners.
     pub(crate) fn new(connector: BrokerConnector, listener: &str, max_connections: usize) -> Self {
         let connections_per_broker = (max_connections / LISTENER_SHARE).clamp(MIN_LIMIT, MAX_LIMIT);
-        Self { connector, listener: listener.to_owned(), connections_per_broker, brokers: Mutex::default() }
+        Self {
+            connector,
+            listener: listener.to_owned(),
+            connections_per_broker,
+            brokers: Mutex::default(),
+        }
     }
 
-    /// Sends a request and waits for its response. After an error, the broker may still receive the request.
+    /// Sends a request and waits for its response. After an error, the broker may still receive the
+    /// request.
     pub(crate) async fn call<R: Request>(
         &self,
         broker: &BrokerInfo,
@@ -251,7 +297,8 @@ impl ConnectionPool {
             io::Result::Ok(response)
         });
         let mut timeout = pooled.timeout.lock().clone();
-        let response = timeout.wait_for(exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
+        let response =
+            timeout.wait_for(exchange).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         *pooled.timeout.lock() = timeout;
         if let Err(error) = &response {
             tracing::debug!(broker = broker.id, api = R::API_KEY.name(), %error, "a request to another broker failed");
@@ -269,14 +316,15 @@ const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Factor between the duration of the last exchange and the next timeout.
 const EXCHANGE_FACTOR: u32 = 3;
 
-/// The timeout for a broker's response. After it, the request is sent again on a new connection. Short at first, and doubled after each
-/// timeout.
+/// The timeout for a broker's response. After it, the request is sent again on a new connection.
+/// Short at first, and doubled after each timeout.
 ///
-/// Kafka's brokers always wait for 30 s. If a firewall drops a connection without a reset, followers fetch nothing and brokers get no new
-/// leaders during that time.
+/// Kafka's brokers always wait for 30 s. If a firewall drops a connection without a reset,
+/// followers fetch nothing and brokers get no new leaders during that time.
 ///
-/// Use it only for requests that can be sent twice: Fetch, AlterPartition and AddPartitionsToTxn (protected by their epochs), control
-/// requests and WriteTxnMarkers (protected by a sequence number).
+/// Use it only for requests that can be sent twice: Fetch, AlterPartition and AddPartitionsToTxn
+/// (protected by their epochs), control requests and WriteTxnMarkers (protected by a sequence
+/// number).
 #[derive(Debug, Clone)]
 pub(crate) struct ResponseTimeout(Duration);
 
@@ -290,9 +338,8 @@ impl ResponseTimeout {
         let sent_at = Instant::now();
         let response = timeout(self.0, exchange).await.ok();
         self.0 = match response {
-            Some(_) => {
-                (sent_at.elapsed() * EXCHANGE_FACTOR).clamp(MIN_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT)
-            }
+            Some(_) => (sent_at.elapsed() * EXCHANGE_FACTOR)
+                .clamp(MIN_RESPONSE_TIMEOUT, MAX_RESPONSE_TIMEOUT),
             None => (self.0 * 2).min(MAX_RESPONSE_TIMEOUT),
         };
         response
@@ -317,11 +364,14 @@ mod tests {
     async fn unanswered_requests_do_not_block_further_ones() {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = silent.local_addr().unwrap().port();
-        let endpoint = BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "127.0.0.1".to_owned(), port };
+        let endpoint =
+            BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "127.0.0.1".to_owned(), port };
         let broker = BrokerInfo { id: 2, rack: None, endpoints: vec![endpoint] };
-        let pool = ConnectionPool::new(BrokerConnector::new(Host::alone(1), &[]), "INTERNAL", 1_000);
+        let pool =
+            ConnectionPool::new(BrokerConnector::new(Host::alone(1), &[]), "INTERNAL", 1_000);
         let request = WriteTxnMarkersRequest::default();
-        let mut calls: Vec<_> = (0..20).map(|_| Box::pin(pool.call(&broker, "test", 1, &request))).collect();
+        let mut calls: Vec<_> =
+            (0..20).map(|_| Box::pin(pool.call(&broker, "test", 1, &request))).collect();
         for call in &mut calls {
             // Each call is polled only once, so none can time out and free its connection.
             assert!(call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
@@ -337,7 +387,8 @@ mod tests {
         for (id, bytes, is_kept) in [(0, LARGE, true), (1, 10, true), (2, 10, false)] {
             peer.write_i32(i32::try_from(size_of::<i32>() + bytes).unwrap()).await.unwrap();
             peer.write_i32(id).await.unwrap();
-            // The header has no tagged fields, and the response has no markers. The rest is padding.
+            // The header has no tagged fields, and the response has no markers. The rest is
+            // padding.
             let mut rest = vec![0, 1, 0];
             rest.resize(bytes, 0);
             peer.write_all(&rest).await.unwrap();

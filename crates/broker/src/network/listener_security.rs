@@ -19,7 +19,8 @@ use crate::configs::{BrokerConfig, SecurityConfig, SharedConfigs};
 /// The current security of a listener. A change affects only new connections.
 pub(crate) type SharedListenerSecurity = Arc<arc_swap::ArcSwap<ListenerSecurity>>;
 
-/// The security that a listener requires of new connections. The default is PLAINTEXT. Kafka: `ChannelBuilder`.
+/// The security that a listener requires of new connections. The default is PLAINTEXT. Kafka:
+/// `ChannelBuilder`.
 #[derive(Default)]
 pub(crate) struct ListenerSecurity {
     pub(super) tls: Option<ServerTls>,
@@ -46,10 +47,15 @@ impl ListenerSecurity {
                 return Ok(Self { tls, sasl: sasl.map(Arc::new), broker_login: None });
             }
             let login = BrokerLogin::open(&config.security, listener)?;
-            // The mechanisms, users and session limits of the clients do not apply to this listener.
+            // The mechanisms, users and session limits of the clients do not apply to this
+            // listener.
             let mut settings = ListenerSettings::default();
             settings.set("sasl.enabled.mechanisms", login.mechanism.name())?;
-            Ok(Self { tls, sasl: Some(Arc::new(settings.open_sasl()?)), broker_login: Some(Arc::new(login)) })
+            Ok(Self {
+                tls,
+                sasl: Some(Arc::new(settings.open_sasl()?)),
+                broker_login: Some(Arc::new(login)),
+            })
         };
         open().map_err(|error: SecurityError| {
             BrokerError::InvalidConfig(format!("listener {listener}: {error}"))
@@ -101,8 +107,9 @@ impl CredentialStore for ListenerUsers<'_> {
 
 /// The only credential of the inter-broker listener. Both ends of a connection have it.
 ///
-/// By default it is SCRAM with the cluster's secret as the salted password, which costs no PBKDF2. A program that takes the port of a
-/// stopped broker learns nothing from SCRAM, and cannot pass as that broker.
+/// By default it is SCRAM with the cluster's secret as the salted password, which costs no PBKDF2.
+/// A program that takes the port of a stopped broker learns nothing from SCRAM, and cannot pass as
+/// that broker.
 #[derive(Debug)]
 pub(super) struct BrokerLogin {
     pub(super) mechanism: Mechanism,
@@ -124,14 +131,16 @@ impl BrokerLogin {
             Mechanism::Plain => Hash::Sha256,
             _ => {
                 return Err(SecurityError::new(
-                    "sasl.mechanism.inter.broker.protocol must be PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+                    "sasl.mechanism.inter.broker.protocol must be PLAIN, SCRAM-SHA-256 or \
+                     SCRAM-SHA-512",
                 ));
             }
         };
         let option = |name| {
             settings.jaas_option(mechanism, name).cloned().ok_or_else(|| {
                 let setting =
-                    format!("listener.name.{listener}.{}.sasl.jaas.config", mechanism.name()).to_lowercase();
+                    format!("listener.name.{listener}.{}.sasl.jaas.config", mechanism.name())
+                        .to_lowercase();
                 SecurityError::new(format!(
                     "sasl.mechanism.inter.broker.protocol needs a {name} in {setting}"
                 ))
@@ -140,17 +149,22 @@ impl BrokerLogin {
         let salt = hash.hmac(security.cluster_secret.expose(), b"Salt");
         let (keys, configured) = if security.inter_broker_mechanism.is_some() {
             let (user, password) = (option("username")?.expose().clone(), option("password")?);
-            let keys = ScramKeys::derive(hash, password.as_ref(), salt.expose(), DEFAULT_ITERATIONS);
+            let keys =
+                ScramKeys::derive(hash, password.as_ref(), salt.expose(), DEFAULT_ITERATIONS);
             (keys, Some(PlainMessage { authzid: String::new(), user, password }))
         } else {
             (ScramKeys::from_salted_password(hash, security.cluster_secret.expose()), None)
         };
-        let tls = security.protocol(listener).has_tls().then(|| settings.ssl.client_config()).transpose()?;
+        let tls = security
+            .protocol(listener)
+            .has_tls()
+            .then(|| settings.ssl.client_config())
+            .transpose()?;
         Ok(Self { mechanism, configured, hash, keys, salt, tls })
     }
 
-    /// Returns the user of a connection from `address`. The default user name includes the address, so a login that an attacker relays from
-    /// another connection fails.
+    /// Returns the user of a connection from `address`. The default user name includes the address,
+    /// so a login that an attacker relays from another connection fails.
     pub(super) fn user_at(&self, address: SocketAddr) -> String {
         match &self.configured {
             Some(login) => login.user.clone(),

@@ -37,7 +37,8 @@ impl<'a> Login<'a> {
         })
     }
 
-    /// Runs the first login, one request at a time, and returns the user. `buffer` keeps the data that follows the login.
+    /// Runs the first login, one request at a time, and returns the user. `buffer` keeps the data
+    /// that follows the login.
     pub(super) async fn run(
         &mut self,
         read: ReadHalf<'_>,
@@ -57,11 +58,13 @@ impl<'a> Login<'a> {
                 continue;
             };
             let (response, failure) = match self.receive(&frame).await {
-                LoginStep::Serve => match self.shared.handler.handle(stranger.clone().into(), frame).await? {
-                    Reply::Now(response) => (response, None),
-                    Reply::Later(later) => (later.await?, None),
-                    Reply::InTurn(later) => (Some(later.await?.0), None),
-                },
+                LoginStep::Serve => {
+                    match self.shared.handler.handle(stranger.clone().into(), frame).await? {
+                        Reply::Now(response) => (response, None),
+                        Reply::Later(later) => (later.await?, None),
+                        Reply::InTurn(later) => (Some(later.await?.0), None),
+                    }
+                }
                 LoginStep::SendBare(token) => {
                     let length = u32::try_from(token.len()).unwrap_or(u32::MAX).to_be_bytes();
                     write.write_all(&[&length, &token[..]].concat()).await?;
@@ -88,14 +91,14 @@ impl<'a> Login<'a> {
     /// Passes a frame to the authenticator. Runs its slow checks, and delays a failure.
     pub(super) async fn receive(&mut self, frame: &Bytes) -> LoginStep {
         let received_at = Instant::now();
-        let mut step = self.with_context(|authenticator, context| authenticator.receive(frame, context));
+        let mut step =
+            self.with_context(|authenticator, context| authenticator.receive(frame, context));
         if let LoginStep::Check(check) = step {
             let permit = self.shared.pending_logins.permit_for(&check).await;
             // The thread keeps the permit, because it continues if the connection is closed.
             step = match blocking(move || (check.run(), permit).0).await {
-                Ok(outcome) => {
-                    self.with_context(|authenticator, context| authenticator.resume(outcome, context))
-                }
+                Ok(outcome) => self
+                    .with_context(|authenticator, context| authenticator.resume(outcome, context)),
                 Err(_) => LoginStep::Close("the broker is stopping".to_owned()),
             };
         }
@@ -112,8 +115,11 @@ impl<'a> Login<'a> {
     ) -> LoginStep {
         let security = self.shared.security.load();
         let credentials = &security.credentials_for(self.peer, &self.shared.configs);
-        let context =
-            LoginContext { now: Instant::now().into_std(), now_ms: self.shared.clock.now_ms(), credentials };
+        let context = LoginContext {
+            now: Instant::now().into_std(),
+            now_ms: self.shared.clock.now_ms(),
+            credentials,
+        };
         step(&mut self.authenticator, &context)
     }
 }
@@ -130,8 +136,12 @@ pub(super) fn response_and_failure(step: LoginStep) -> (Option<Frame>, Option<Cl
     }
 }
 
-/// Like [`FrameReader::next_frame`], for a frame that may contain a password: zeroes it in `buffer`, and again on drop.
-pub(super) fn take_secret_frame(buffer: &mut BytesMut, limit: usize) -> Result<Option<Bytes>, CloseReason> {
+/// Like [`FrameReader::next_frame`], for a frame that may contain a password: zeroes it in
+/// `buffer`, and again on drop.
+pub(super) fn take_secret_frame(
+    buffer: &mut BytesMut,
+    limit: usize,
+) -> Result<Option<Bytes>, CloseReason> {
     let length = buffer
         .first_chunk()
         .map(|length| u32::from_be_bytes(*length) as usize)
@@ -147,20 +157,24 @@ pub(super) fn take_secret_frame(buffer: &mut BytesMut, limit: usize) -> Result<O
     Ok(Some(frame))
 }
 
-/// The maximum number of logins in progress on a listener. Further connections wait in the operating system's backlog.
+/// The maximum number of logins in progress on a listener. Further connections wait in the
+/// operating system's backlog.
 const MAX_PENDING_LOGINS: usize = 128;
 const MAX_LARGE_TOKENS: usize = 4;
 /// Threads that run PBKDF2 for PLAIN.
 const MAX_PASSWORD_CHECKS: usize = 2;
-/// Time limit for a login while other connections wait, so that silent clients cannot keep the others out.
+/// Time limit for a login while other connections wait, so that silent clients cannot keep the
+/// others out.
 const CROWDED_LOGIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Counts the connections of a listener from `accept` to the end of their TLS handshake and login.
 ///
 /// Such connections hold at most 48 MiB on a listener (behaviour security_37):
 ///
-/// - [`MAX_PENDING_LOGINS`] connections with less than 256 KiB each: the buffers of a TLS handshake, and one small frame.
-/// - [`MAX_LARGE_TOKENS`] of them with up to 4 MiB more: a token of `sasl.server.max.receive.size` (512 KiB), and its decoded copies.
+/// - [`MAX_PENDING_LOGINS`] connections with less than 256 KiB each: the buffers of a TLS
+///   handshake, and one small frame.
+/// - [`MAX_LARGE_TOKENS`] of them with up to 4 MiB more: a token of `sasl.server.max.receive.size`
+///   (512 KiB), and its decoded copies.
 #[derive(Debug)]
 pub(super) struct PendingLogins {
     places: Arc<Semaphore>,
@@ -208,7 +222,8 @@ impl PendingLogins {
         let crowded = async {
             sleep(CROWDED_LOGIN_TIMEOUT).await;
             // It cannot fail: `self` has the sender.
-            let _is_crowded = self.is_crowded.subscribe().wait_for(|is_crowded| *is_crowded).await.is_ok();
+            let _is_crowded =
+                self.is_crowded.subscribe().wait_for(|is_crowded| *is_crowded).await.is_ok();
         };
         CloseReason(tokio::select! {
             () = sleep(self.timeout) => format!("no login within {:?}", self.timeout),
@@ -235,6 +250,10 @@ mod tests {
                 drop(place);
             });
         }
-        assert_eq!(pending.overdue().await.0, "no login within 10s", "no connection waits any more");
+        assert_eq!(
+            pending.overdue().await.0,
+            "no login within 10s",
+            "no connection waits any more"
+        );
     }
 }

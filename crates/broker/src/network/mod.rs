@@ -5,8 +5,8 @@
 //!                                                              └ writer ◄─ bounded queue, in order ◄────────┘
 //! ```
 //!
-//! Before its first request, a connection goes through TLS (`transport`) and SASL (`login`), which limits the pending logins.
-//! `inter_broker` is the other end, for connections between brokers.
+//! Before its first request, a connection goes through TLS (`transport`) and SASL (`login`), which
+//! limits the pending logins. `inter_broker` is the other end, for connections between brokers.
 //!
 //! Dropping the [`SocketServer`] ends its acceptors, and each acceptor ends its connections.
 
@@ -52,15 +52,17 @@ pub(crate) use simulated::SimulatedListener;
 /// The response to a request. `None` for a produce request with acks=0.
 pub(crate) type ResponseFrame = Result<Option<Frame>, CloseReason>;
 
-/// The result of a request after everything is done that must happen before the next request of the connection.
+/// The result of a request after everything is done that must happen before the next request of the
+/// connection.
 pub(crate) enum Reply {
     /// The response.
     Now(Option<Frame>),
-    /// The response comes later. The future may wait for time and events, but not for another request of the connection. It is polled when
-    /// all previous responses are written.
+    /// The response comes later. The future may wait for time and events, but not for another
+    /// request of the connection. It is polled when all previous responses are written.
     Later(BoxFuture<'static, ResponseFrame>),
-    /// Like `Later`, for a large response. The future reserves memory that is freed when the response is written. It starts only when all
-    /// previous responses are written, so that a client that does not read them occupies no memory.
+    /// Like `Later`, for a large response. The future reserves memory that is freed when the
+    /// response is written. It starts only when all previous responses are written, so that a
+    /// client that does not read them occupies no memory.
     InTurn(BoxFuture<'static, Result<(Frame, Option<MemoryReservation>), CloseReason>>),
 }
 
@@ -77,8 +79,8 @@ pub(crate) struct CloseReason(pub(crate) String);
 
 /// Handles requests.
 pub(crate) trait RequestHandler: Send + Sync + 'static {
-    /// Handles one request. The next request of the connection starts when the future is done, so that changes happen in order. A request
-    /// that has to wait returns [`Reply::Later`].
+    /// Handles one request. The next request of the connection starts when the future is done, so
+    /// that changes happen in order. A request that has to wait returns [`Reply::Later`].
     fn handle(
         &self,
         session: Arc<ConnectionSession>,
@@ -90,7 +92,8 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
         None
     }
 
-    /// Learns that a connection was closed because of its client, for example after a failed TLS handshake or login.
+    /// Learns that a connection was closed because of its client, for example after a failed TLS
+    /// handshake or login.
     fn record_rejection(&self, _session: &ConnectionSession, _reason: &str) {}
 }
 

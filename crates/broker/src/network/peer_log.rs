@@ -11,8 +11,8 @@ use tokio::time::Instant;
 const LINES_PER_WINDOW: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Logs clients' errors, at most [`LINES_PER_WINDOW`] in each [`WINDOW`]. Otherwise a client could slow the broker down with invalid
-/// requests.
+/// Logs clients' errors, at most [`LINES_PER_WINDOW`] in each [`WINDOW`]. Otherwise a client could
+/// slow the broker down with invalid requests.
 #[derive(Debug)]
 pub(crate) struct PeerLog {
     window: Mutex<Window>,
@@ -39,7 +39,8 @@ impl PeerLog {
         tracing::warn!(%peer, listener, reason, "closing the connection");
     }
 
-    /// Returns the number of suppressed lines since the last window, or `None` if this line must be suppressed, too.
+    /// Returns the number of suppressed lines since the last window, or `None` if this line must be
+    /// suppressed, too.
     pub(crate) fn admit(&self, now: Instant) -> Option<u64> {
         let mut window = self.window.lock();
         if now.duration_since(window.started) >= WINDOW {
@@ -56,8 +57,8 @@ impl PeerLog {
     }
 }
 
-/// Shows a principal so that it can be pasted into an ACL. A name from a token or a certificate can have line breaks: only such
-/// characters are escaped.
+/// Shows a principal so that it can be pasted into an ACL. A name from a token or a certificate can
+/// have line breaks: only such characters are escaped.
 pub(crate) struct LoggedName<'a>(pub(crate) &'a str);
 
 impl fmt::Display for LoggedName<'_> {

@@ -13,8 +13,8 @@ use crate::faults::ClientActivity;
 use crate::faults::journal::ConnectionTrace;
 use crate::principal::Principal;
 
-/// The maximum number of share sessions per connection. Real clients use one. The limit keeps a connection from taking all of
-/// group.share.max.share.sessions.
+/// The maximum number of share sessions per connection. Real clients use one. The limit keeps a
+/// connection from taking all of group.share.max.share.sessions.
 const MAX_SHARE_SESSIONS: usize = 16;
 
 /// The client of a connection. It does not change after the first login.
@@ -24,7 +24,8 @@ pub(crate) struct ConnectionSession {
     pub(crate) address: SocketAddr,
     /// The listener that the client connected to.
     pub(crate) listener: Arc<str>,
-    /// The entry in the table of clients. Clones share it, because ApiVersions comes before the login.
+    /// The entry in the table of clients. Clones share it, because ApiVersions comes before the
+    /// login.
     pub(crate) activity: Arc<OnceLock<Arc<ClientActivity>>>,
     pub(crate) trace: Arc<ConnectionTrace>,
     pub(crate) principal: Principal,
@@ -56,13 +57,15 @@ impl ConnectionSession {
         }
     }
 
-    /// Whether the client has connected to the [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
+    /// Whether the client has connected to the
+    /// [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
     pub(crate) fn is_tool(&self, config: &BrokerConfig) -> bool {
         config.tool_listener_name.as_deref() == Some(&*self.listener)
     }
 }
 
-/// The time until which the broker reads no request of a throttled connection. Clones share it. Kafka: `ThrottledChannel`.
+/// The time until which the broker reads no request of a throttled connection. Clones share it.
+/// Kafka: `ThrottledChannel`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConnectionMute(Arc<Mutex<Option<Instant>>>);
 

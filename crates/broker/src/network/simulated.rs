@@ -24,7 +24,8 @@ pub(crate) struct SimulatedListener {
     gate: TaskGate,
     request_memory: Arc<ClientMemory>,
     quotas: Arc<ConnectionQuotas>,
-    /// One stop signal for each connection, because a channel wakes several receivers in random order.
+    /// One stop signal for each connection, because a channel wakes several receivers in random
+    /// order.
     stops: Mutex<Vec<watch::Sender<bool>>>,
 }
 
@@ -36,9 +37,10 @@ impl SimulatedListener {
         gate: &TaskGate,
     ) -> Self {
         let (memory, quotas) = match is_for_clients {
-            true => {
-                (config.queued_max_request_bytes, ConnectionQuotas::new(config, configs.clone(), usize::MAX))
-            }
+            true => (
+                config.queued_max_request_bytes,
+                ConnectionQuotas::new(config, configs.clone(), usize::MAX),
+            ),
             false => (usize::MAX, ConnectionQuotas::for_brokers(config, usize::MAX)),
         };
         Self {
@@ -78,7 +80,9 @@ impl SimulatedListener {
             gate: self.gate.clone(),
             stopping,
         });
-        let Some(delay) = shared.admit(&self.name, address, self.is_for_clients).await else { return };
+        let Some(delay) = shared.admit(&self.name, address, self.is_for_clients).await else {
+            return;
+        };
         let mut session = ConnectionSession::anonymous(address, Arc::clone(&self.name));
         session.is_broker = !self.is_for_clients;
         session.mute.extend(delay);

@@ -1,4 +1,5 @@
-//! The socket server with a test handler. Tests in virtual time connect in memory, the others through sockets.
+//! The socket server with a test handler. Tests in virtual time connect in memory, the others
+//! through sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,7 +25,8 @@ use crate::tasks::{BoxFuture, ClientMemory, TaskGate};
 /// How much a connection in memory holds in each direction.
 const BUFFER_BYTES: usize = 128 * 1024;
 
-/// Responds with the correlation id: to odd ones at once, to even ones after `release` is notified. −1 closes the connection.
+/// Responds with the correlation id: to odd ones at once, to even ones after `release` is notified.
+/// −1 closes the connection.
 struct Echo {
     release: Arc<Notify>,
     response_padding: usize,
@@ -118,7 +120,8 @@ async fn is_closed(stream: &mut (impl AsyncRead + Unpin)) -> bool {
 async fn pipelined_requests_are_answered_in_order() {
     let server = serve(SocketConfig::default(), 0).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
-    let pipelined: Vec<u8> = [2, 3, 5, 4, 7].into_iter().flat_map(|id| request(id).to_vec()).collect();
+    let pipelined: Vec<u8> =
+        [2, 3, 5, 4, 7].into_iter().flat_map(|id| request(id).to_vec()).collect();
     stream.write_all(&pipelined).await.unwrap();
     // The responses to 3 and 5 are ready first, but must wait for 2.
     server.release.notify_one();
@@ -143,7 +146,8 @@ async fn requests_before_a_half_close_are_answered() {
 
 #[tokio::test(start_paused = true)]
 async fn only_an_idle_connection_is_closed() {
-    let config = SocketConfig { connections_max_idle: Duration::from_secs(600), ..Default::default() };
+    let config =
+        SocketConfig { connections_max_idle: Duration::from_secs(600), ..Default::default() };
     let server = serve(config, 0).await;
     let started = Instant::now();
     let mut idle = server.connect_in_memory();
@@ -241,12 +245,16 @@ async fn bad_input_34_client_that_never_reads_is_closed() {
     // Each response has about 200 KB, so a few of them fill the socket's buffers.
     let server = serve(config, 32_000).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
-    // The broker stops reading at its memory limit, and closes the connection after the write timeout.
+    // The broker stops reading at its memory limit, and closes the connection after the write
+    // timeout.
     let requests: Vec<u8> = (0..1_000).flat_map(|_| request(1).to_vec()).collect();
     let cut_off = async { while stream.write_all(&requests).await.is_ok() {} };
     timeout(Duration::from_secs(90), cut_off).await.unwrap();
     let handled = server.handled.load(Ordering::Relaxed);
-    assert!((1..200).contains(&handled), "{handled} responses of 200 KB for a client that does not read");
+    assert!(
+        (1..200).contains(&handled),
+        "{handled} responses of 200 KB for a client that does not read"
+    );
 }
 
 #[tokio::test]
@@ -261,7 +269,8 @@ async fn handler_error_closes_the_connection() {
 async fn requests_before_an_invalid_one_are_answered() {
     let server = serve(SocketConfig::default(), 0).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
-    let pipelined: Vec<u8> = [1, 2, 3, -1, 5].into_iter().flat_map(|id| request(id).to_vec()).collect();
+    let pipelined: Vec<u8> =
+        [1, 2, 3, -1, 5].into_iter().flat_map(|id| request(id).to_vec()).collect();
     stream.write_all(&pipelined).await.unwrap();
     assert_eq!(next_response(&mut stream).await, Some(1));
     server.release.notify_one();
@@ -335,7 +344,8 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     let mut small = server.connect_in_memory();
     small.write_all(&request(3)).await.unwrap();
     assert_eq!(next_response(&mut small).await, Some(3), "small requests need no reserved memory");
-    // The first client sends nothing more, so it is closed. The others get the memory one after the other.
+    // The first client sends nothing more, so it is closed. The others get the memory one after the
+    // other.
     assert!(is_closed(&mut first).await);
     assert!(first.write_all(rest).await.is_err() || is_closed(&mut first).await);
     for other in others {
@@ -347,7 +357,10 @@ async fn bad_input_34_incoming_requests_share_limited_memory() {
     let server = serve(config, 0).await;
     let mut alone = server.connect_in_memory();
     alone.write_all(&[&bytes[..], &bytes].concat()).await.unwrap();
-    assert_eq!((next_response(&mut alone).await, next_response(&mut alone).await), (Some(1), Some(1)));
+    assert_eq!(
+        (next_response(&mut alone).await, next_response(&mut alone).await),
+        (Some(1), Some(1))
+    );
 }
 
 #[tokio::test]
@@ -425,8 +438,13 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     for _ in 0..10 {
         stopped.push(begin_request(&server, 7 * MB).await);
     }
-    assert_eq!(ask().await, (Some(1), Duration::ZERO), "large requests do not use the memory for small ones");
-    // A stalled request may keep its memory while no other needs it. Now eight requests wait for the memory of two.
+    assert_eq!(
+        ask().await,
+        (Some(1), Duration::ZERO),
+        "large requests do not use the memory for small ones"
+    );
+    // A stalled request may keep its memory while no other needs it. Now eight requests wait for
+    // the memory of two.
     for stream in &mut stopped {
         assert!(is_closed(stream).await);
     }
@@ -446,7 +464,8 @@ async fn bad_input_34_stalled_requests_do_not_block_small_ones() {
     assert!(timeout(10 * STALL_TIMEOUT, is_closed(&mut alone)).await.is_err());
 }
 
-/// Responds to each request with 1 MB, or 1 KB if the correlation id is odd, after reserving the memory.
+/// Responds to each request with 1 MB, or 1 KB if the correlation id is odd, after reserving the
+/// memory.
 struct Large {
     memory: Arc<ClientMemory>,
     large_ones: Arc<AtomicUsize>,
@@ -498,7 +517,10 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     }
     let started = Instant::now();
     let mut small = ask(&[5, 7]).await;
-    assert_eq!((next_response(&mut small).await, next_response(&mut small).await), (Some(5), Some(7)));
+    assert_eq!(
+        (next_response(&mut small).await, next_response(&mut small).await),
+        (Some(5), Some(7))
+    );
     assert_eq!((started.elapsed(), large_ones.load(Ordering::Relaxed)), (Duration::ZERO, 1));
 
     let mut honest = ask(&[6, 8]).await;
@@ -512,6 +534,9 @@ async fn bad_input_34_unread_responses_give_way_to_other_clients() {
     assert_eq!(large_ones.load(Ordering::Relaxed), 7, "each other client got one large response");
     assert_eq!(next_response(&mut unread).await, None, "the rest of the responses was dropped");
     for mut other in others {
-        assert_eq!((next_response(&mut other).await, next_response(&mut other).await), (Some(3), None));
+        assert_eq!(
+            (next_response(&mut other).await, next_response(&mut other).await),
+            (Some(3), None)
+        );
     }
 }

@@ -72,7 +72,8 @@ impl From<io::Error> for ConnectionEnd {
     }
 }
 
-/// Both halves of a connection. TLS lies on top of the faults, so all of them work with it. Kafka: `TransportLayer`.
+/// Both halves of a connection. TLS lies on top of the faults, so all of them work with it. Kafka:
+/// `TransportLayer`.
 pub(super) struct Transport<'a> {
     pub(super) read: Box<dyn AsyncRead + Send + Unpin + 'a>,
     pub(super) write: Box<dyn AsyncWrite + Send + Unpin + 'a>,
@@ -111,9 +112,9 @@ impl<'a> Transport<'a> {
     }
 }
 
-/// Closes a connection after an error, when the client may have sent more requests. The operating system resets a socket that is closed
-/// with unread data, and the client could lose responses. So the broker reads on until the client closes its side, for at most
-/// [`LINGER`].
+/// Closes a connection after an error, when the client may have sent more requests. The operating
+/// system resets a socket that is closed with unread data, and the client could lose responses. So
+/// the broker reads on until the client closes its side, for at most [`LINGER`].
 pub(super) async fn read_until_closed(shared: &ListenerContext, stream: &mut dyn Socket) {
     let mut stopping = shared.stopping.clone();
     let mut discarded = vec![0; 16 * 1024];

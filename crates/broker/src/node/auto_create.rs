@@ -1,5 +1,6 @@
-//! Automatic creation of topics that clients ask for (Kafka: `AutoTopicCreationManager`). The controller creates them, on this broker or on
-//! another one. The internal topics have their own settings.
+//! Automatic creation of topics that clients ask for (Kafka: `AutoTopicCreationManager`). The
+//! controller creates them, on this broker or on another one. The internal topics have their own
+//! settings.
 
 use std::io;
 use std::time::Duration;
@@ -40,7 +41,10 @@ pub(super) async fn create_with(
     }
 }
 
-async fn create_on_this_broker(broker: &BrokerContext, topics: Vec<CreatableTopic>) -> Vec<ErrorCode> {
+async fn create_on_this_broker(
+    broker: &BrokerContext,
+    topics: Vec<CreatableTopic>,
+) -> Vec<ErrorCode> {
     let wanted = topics.into_iter().map(|topic| CreateTopic {
         name: topic.name,
         id: random_uuid(),
@@ -69,13 +73,17 @@ async fn create_on_controller(
     Ok(response.topics.into_iter().map(|topic| (topic.name, topic.error_code)).collect())
 }
 
-/// Returns the replication factor that a new internal topic gets. Unlike in Kafka, it is limited to the number of registered brokers.
+/// Returns the replication factor that a new internal topic gets. Unlike in Kafka, it is limited to
+/// the number of registered brokers.
 pub(crate) fn internal_replication_factor(broker: &BrokerContext, configured: i16) -> i16 {
-    let registered =
-        i16::try_from(broker.registry.cluster_state().registered_brokers().count()).unwrap_or(i16::MAX);
-    // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation then waits for more brokers.
-    let min_insync_replicas =
-        broker.configs.broker_value("min.insync.replicas").unwrap_or(broker.config.log.min_insync_replicas);
+    let registered = i16::try_from(broker.registry.cluster_state().registered_brokers().count())
+        .unwrap_or(i16::MAX);
+    // With fewer replicas than min.insync.replicas, commits would have too few copies. The creation
+    // then waits for more brokers.
+    let min_insync_replicas = broker
+        .configs
+        .broker_value("min.insync.replicas")
+        .unwrap_or(broker.config.log.min_insync_replicas);
     let needed = i16::try_from(min_insync_replicas).unwrap_or(i16::MAX);
     configured.min(registered.max(needed)).max(1)
 }
@@ -100,17 +108,21 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
             transactions.state_log_replication_factor,
             transactions.state_log_segment_bytes,
         ),
-        SHARE_STATE_TOPIC => (shares.num_partitions, shares.replication_factor, shares.segment_bytes),
+        SHARE_STATE_TOPIC => {
+            (shares.num_partitions, shares.replication_factor, shares.segment_bytes)
+        }
         _ => return topic,
     };
     topic.num_partitions = partitions;
     topic.replication_factor = internal_replication_factor(broker, replicas);
     let mut set = |name: &str, value: &dyn ToString| {
-        topic.configs.push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
+        topic
+            .configs
+            .push(CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_string()) });
     };
     let min_isr = if name == SHARE_STATE_TOPIC {
-        // This topic cannot be compacted, because an update does not replace the one before it. The share coordinator deletes old records
-        // itself.
+        // This topic cannot be compacted, because an update does not replace the one before it. The
+        // share coordinator deletes old records itself.
         set("cleanup.policy", &"delete");
         set("retention.ms", &-1);
         set("retention.bytes", &-1);
@@ -119,7 +131,8 @@ pub(super) fn wanted(broker: &BrokerContext, name: &str) -> CreatableTopic {
         set("cleanup.policy", &"compact");
         transactions.state_log_min_isr
     };
-    // Raise a value that is too small. Kafka accepts such a value at startup, and then fails to create the topic.
+    // Raise a value that is too small. Kafka accepts such a value at startup, and then fails to
+    // create the topic.
     set("segment.bytes", &segment_bytes.max(1 << 20));
     if name != OFFSETS_TOPIC {
         set("min.insync.replicas", &min_isr.min(topic.replication_factor));

@@ -39,7 +39,8 @@ impl Background {
                 broker.config.flush_offset_checkpoint_interval,
                 broker.clone(),
                 |broker| {
-                    // Do nothing while the directory is offline. The logs of a failed directory are recovered from the last checkpoint.
+                    // Do nothing while the directory is offline. The logs of a failed directory are
+                    // recovered from the last checkpoint.
                     if broker.replica_manager.is_offline() {
                         return;
                     }
@@ -63,7 +64,8 @@ impl Background {
         let groups = broker.clone();
         tasks.push(broker.gate.spawn(async move { groups.groups.runtime().run().await }));
         let coordinator = Arc::clone(broker);
-        tasks.push(broker.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
+        tasks
+            .push(broker.gate.spawn(async move { coordinator.transactions.runtime().run().await }));
         tasks.push(broker.gate.spawn(transactions::send_markers(Arc::clone(broker))));
         tasks.push(broker.gate.spawn(transactions::report_hanging(Arc::clone(broker))));
         let shares = Arc::clone(broker);
@@ -99,15 +101,19 @@ impl Drop for Background {
     }
 }
 
-/// Compacts the logs periodically. A change of `log.cleaner.backoff.ms` takes effect with the next pause.
+/// Compacts the logs periodically. A change of `log.cleaner.backoff.ms` takes effect with the next
+/// pause.
 async fn clean_logs(broker: Arc<BrokerContext>) {
     if !broker.config.log_cleaner_enable {
         return;
     }
     loop {
-        let dynamic = broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
+        let dynamic =
+            broker.configs.broker_value("log.cleaner.backoff.ms").map(Duration::from_millis);
         sleep(
-            dynamic.unwrap_or(broker.config.log_cleaner_backoff).clamp(Duration::from_millis(1), MAX_TIMEOUT),
+            dynamic
+                .unwrap_or(broker.config.log_cleaner_backoff)
+                .clamp(Duration::from_millis(1), MAX_TIMEOUT),
         )
         .await;
         let broker = Arc::clone(&broker);

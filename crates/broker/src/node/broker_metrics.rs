@@ -1,4 +1,5 @@
-//! The snapshot of a broker's metrics. Gauges are computed here, so they cost nothing between two snapshots.
+//! The snapshot of a broker's metrics. Gauges are computed here, so they cost nothing between two
+//! snapshots.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,13 +15,17 @@ use crate::metadata_cache::{MetadataSnapshot, NO_LEADER, PartitionMetadata};
 use crate::metrics::MetricsWriter;
 use crate::tasks::blocking;
 
-/// How long to wait for the groups' metrics. A coordinator answers only when its last records are replicated. The other metrics must not
-/// wait for that.
+/// How long to wait for the groups' metrics. A coordinator answers only when its last records are
+/// replicated. The other metrics must not wait for that.
 const GROUPS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The types of groups, each with its metric and its states.
 const GROUP_TYPES: [(&str, &str, [&str; 4]); 2] = [
-    ("classic", "classic-group-count", ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable"]),
+    (
+        "classic",
+        "classic-group-count",
+        ["Empty", "PreparingRebalance", "CompletingRebalance", "Stable"],
+    ),
     ("consumer", "consumer-group-count", ["Empty", "Assigning", "Reconciling", "Stable"]),
 ];
 
@@ -66,7 +71,9 @@ impl BrokerContext {
             let min_isr = configs.log_config(&self.config.log, id, &topic.name).min_insync_replicas;
             for partition in topic.partitions().iter().filter(|partition| partition.leader == id) {
                 *by_min_isr
-                    .entry(partition.isr.len().cmp(&effective_min_isr(min_isr, &partition.replicas)))
+                    .entry(
+                        partition.isr.len().cmp(&effective_min_isr(min_isr, &partition.replicas)),
+                    )
                     .or_insert(0) += 1;
             }
         }
@@ -101,22 +108,35 @@ impl BrokerContext {
             .gauge("OfflineReplicaCount", offline, "Replicas on a failed disk.");
     }
 
-    /// Writes the controller's metrics. Only the controller reports cluster-wide figures, so that the sum over all brokers is right.
+    /// Writes the controller's metrics. Only the controller reports cluster-wide figures, so that
+    /// the sum over all brokers is right.
     fn write_controller(&self, metadata: &MetadataSnapshot, out: &mut MetricsWriter<'_>) {
         let view = self.registry.watch().borrow().clone();
-        let is_controller = view.controller.is_some_and(|controller| controller.id == self.config.node_id);
+        let is_controller =
+            view.controller.is_some_and(|controller| controller.id == self.config.node_id);
         let mut out = out.group("kafka.controller:type=KafkaController");
-        out.gauge("ActiveControllerCount", is_controller, "1 on the controller, 0 on the other brokers.");
+        out.gauge(
+            "ActiveControllerCount",
+            is_controller,
+            "1 on the controller, 0 on the other brokers.",
+        );
         if is_controller {
-            let moved = count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
-            // The metadata keeps a leader with a failed disk if the controller cannot save a change, or if the broker is alone.
-            let has_failed_disk = |id| view.brokers.get(&id).is_some_and(|broker| broker.log_dir_failed);
+            let moved =
+                count(metadata, |partition| partition.replicas.first() != Some(&partition.leader));
+            // The metadata keeps a leader with a failed disk if the controller cannot save a
+            // change, or if the broker is alone.
+            let has_failed_disk =
+                |id| view.brokers.get(&id).is_some_and(|broker| broker.log_dir_failed);
             let offline = count(metadata, |partition| {
                 partition.leader == NO_LEADER || has_failed_disk(partition.leader)
             });
             out.gauge("ActiveBrokerCount", metadata.brokers().count(), "Live brokers.")
                 .gauge("GlobalTopicCount", metadata.topics().count(), "Topics of the cluster.")
-                .gauge("GlobalPartitionCount", count(metadata, |_| true), "Partitions of the cluster.")
+                .gauge(
+                    "GlobalPartitionCount",
+                    count(metadata, |_| true),
+                    "Partitions of the cluster.",
+                )
                 .gauge("OfflinePartitionsCount", offline, "Partitions without a working leader.")
                 .gauge(
                     "PreferredReplicaImbalanceCount",
@@ -148,5 +168,9 @@ impl BrokerContext {
 }
 
 fn count(metadata: &MetadataSnapshot, counts: impl Fn(&PartitionMetadata) -> bool) -> usize {
-    metadata.topics().flat_map(|topic| topic.partitions()).filter(|partition| counts(partition)).count()
+    metadata
+        .topics()
+        .flat_map(|topic| topic.partitions())
+        .filter(|partition| counts(partition))
+        .count()
 }

@@ -32,7 +32,8 @@ use crate::tasks::{ClientMemory, Clock, DiskReserve, TaskGate, TaskSet};
 /// Timeout for a request to the controller.
 pub(crate) const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Maximum number of concurrent large reads. Kafka's counterpart is `num.io.threads`, whose 8 threads handle all requests.
+/// Maximum number of concurrent large reads. Kafka's counterpart is `num.io.threads`, whose 8
+/// threads handle all requests.
 pub(crate) const LARGE_READS: usize = 4;
 
 /// A broker without its sockets.
@@ -69,11 +70,13 @@ pub(crate) struct BrokerContext {
     pub(crate) fetch_memory: Arc<ClientMemory>,
     pub(crate) fetch_sessions: Arc<Mutex<FetchSessionCache>>,
     pub(crate) counters: BrokerCounters,
-    /// Permits for large reads: [`LARGE_READS`] keep a disk busy, and more would take the CPUs from other requests.
+    /// Permits for large reads: [`LARGE_READS`] keep a disk busy, and more would take the CPUs from
+    /// other requests.
     pub(crate) large_reads: Arc<Semaphore>,
     /// Disk space for deletions when the disk is full. Held while partitions are online.
     pub(crate) disk_reserve: DiskReserve,
-    /// The last field, so that the directory stays locked until the broker does not use it any more.
+    /// The last field, so that the directory stays locked until the broker does not use it any
+    /// more.
     pub(crate) data_dir: DataDir,
 }
 
@@ -98,9 +101,13 @@ impl BrokerContext {
     /// A partition for a client's request (Kafka: `ReplicaManager.getPartitionOrError`).
     ///
     /// # Errors
-    /// Like [`ReplicaManager::partition`]. NOT_LEADER_OR_FOLLOWER if only other brokers have replicas, so that the client
-    /// refreshes its metadata.
-    pub(crate) fn partition(&self, topic: Authorized<'_>, number: i32) -> Result<Arc<Partition>, ErrorCode> {
+    /// Like [`ReplicaManager::partition`]. NOT_LEADER_OR_FOLLOWER if only other brokers have
+    /// replicas, so that the client refreshes its metadata.
+    pub(crate) fn partition(
+        &self,
+        topic: Authorized<'_>,
+        number: i32,
+    ) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.replica_manager.partition(topic.name(), number);
         found.map_err(|code| self.missing_replica_error(topic.name(), number, code))
     }
@@ -120,9 +127,15 @@ impl BrokerContext {
     }
 
     /// Corrects the error code for a partition that has replicas on other brokers only.
-    pub(crate) fn missing_replica_error(&self, topic: &str, number: i32, code: ErrorCode) -> ErrorCode {
+    pub(crate) fn missing_replica_error(
+        &self,
+        topic: &str,
+        number: i32,
+        code: ErrorCode,
+    ) -> ErrorCode {
         let snapshot = self.metadata_cache.load();
-        let exists = || snapshot.topic(topic).is_some_and(|topic| topic.partition(number).is_some());
+        let exists =
+            || snapshot.topic(topic).is_some_and(|topic| topic.partition(number).is_some());
         if code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION && exists() {
             return ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }

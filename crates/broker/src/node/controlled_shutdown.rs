@@ -1,4 +1,5 @@
-//! Controlled shutdown: a broker that leaves a cluster asks the controller to move its leaderships first.
+//! Controlled shutdown: a broker that leaves a cluster asks the controller to move its leaderships
+//! first.
 
 use std::io;
 use std::time::Duration;
@@ -11,13 +12,15 @@ use super::context::BrokerContext;
 
 /// `controlled.shutdown.max.retries`, plus the first attempt.
 const MAX_ATTEMPTS: usize = 4;
-/// `controlled.shutdown.retry.backoff.ms`. Kafka waits 5 s, but here the brokers are in one process.
+/// `controlled.shutdown.retry.backoff.ms`. Kafka waits 5 s, but here the brokers are in one
+/// process.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const VERSION: i16 = 3;
 
-/// Asks the controller to move all leaderships away, until this broker is not the leader of any partition. The broker stops anyway if there
-/// is no other leader for a partition, or no controller.
+/// Asks the controller to move all leaderships away, until this broker is not the leader of any
+/// partition. The broker stops anyway if there is no other leader for a partition, or no
+/// controller.
 pub(crate) async fn start_controlled_shutdown(broker: &BrokerContext) {
     for _ in 0..MAX_ATTEMPTS {
         if broker.faults.host.is_unreachable() {

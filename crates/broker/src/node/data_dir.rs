@@ -28,7 +28,8 @@ const ADDRESS_FILE: &str = "milena.json";
 /// The entries of a data directory that a broker or a cluster may overwrite, rename or delete.
 const OWN_ENTRIES: [&str; 6] =
     [LOGS, "controller.log", "cluster.log", "broker-1", "retention.json", ADDRESS_FILE];
-/// The files that show that a broker has used a directory. A broker creates the lock file before any other entry.
+/// The files that show that a broker has used a directory. A broker creates the lock file before
+/// any other entry.
 const MARKS: [&str; 3] = [LOCK_FILE, "controller.json", "cluster.json"];
 /// Maximum size of an address file. A valid one has a few hundred bytes.
 const ADDRESS_FILE_MAX: usize = 64 * 1024;
@@ -39,8 +40,9 @@ const ADDRESS_FILE_MAX: usize = 64 * 1024;
 pub struct RunningBroker {
     /// The bootstrap servers for clients, `host:port`, separated by commas.
     pub bootstrap: String,
-    /// The addresses at which this machine reaches the brokers of `bootstrap`, in the same order. They differ from those if a broker
-    /// advertises an address that is only valid elsewhere, such as the published port of its container.
+    /// The addresses at which this machine reaches the brokers of `bootstrap`, in the same order.
+    /// They differ from those if a broker advertises an address that is only valid elsewhere, such
+    /// as the published port of its container.
     #[serde(default)]
     pub local_addresses: Vec<SocketAddr>,
     /// The id of its process.
@@ -63,7 +65,8 @@ pub enum DataDirState {
 }
 
 impl DataDirState {
-    /// Checks the state of `dir`. The lock decides, because it ends with its process; the address file may be outdated.
+    /// Checks the state of `dir`. The lock decides, because it ends with its process; the address
+    /// file may be outdated.
     ///
     /// # Errors
     /// If the lock file cannot be opened.
@@ -75,15 +78,18 @@ impl DataDirState {
         }
         match fs.lock(&lock) {
             Ok(_released_at_once) => Ok(Self::Free),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(match read_address(&fs, dir) {
-                Some(broker) => Self::Running(broker),
-                None => Self::Busy,
-            }),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                Ok(match read_address(&fs, dir) {
+                    Some(broker) => Self::Running(broker),
+                    None => Self::Busy,
+                })
+            }
             Err(error) => Err(BrokerError::io(lock)(error)),
         }
     }
 
-    /// Whether `dir` is missing, or no broker has used it. False if it cannot be read, so that the start of a broker reports the cause.
+    /// Whether `dir` is missing, or no broker has used it. False if it cannot be read, so that the
+    /// start of a broker reports the cause.
     pub fn is_unused(dir: &Path) -> bool {
         std::fs::read_dir(dir).map_or(!dir.exists(), |_| !has_mark(&RealFileSystem, dir))
     }
@@ -93,8 +99,8 @@ fn has_mark(fs: &dyn FileSystem, dir: &Path) -> bool {
     MARKS.iter().any(|name| fs.exists(&dir.join(name)))
 }
 
-/// Protects the files of other programs from a mistaken path, such as `.` or the directory of Apache Kafka. `more_entries` are further
-/// files that the caller will write. Blocking.
+/// Protects the files of other programs from a mistaken path, such as `.` or the directory of
+/// Apache Kafka. `more_entries` are further files that the caller will write. Blocking.
 pub(crate) fn reject_foreign_files(
     fs: &dyn FileSystem,
     dir: &Path,
@@ -103,7 +109,8 @@ pub(crate) fn reject_foreign_files(
     // Kafka's log directory has a lock file, too.
     let of_kafka = Some(dir.join("meta.properties")).filter(|path| fs.exists(path));
     let mut entries = OWN_ENTRIES.iter().chain(more_entries).map(|name| dir.join(name));
-    let foreign = of_kafka.or_else(|| entries.find(|path| fs.exists(path)).filter(|_| !has_mark(fs, dir)));
+    let foreign =
+        of_kafka.or_else(|| entries.find(|path| fs.exists(path)).filter(|_| !has_mark(fs, dir)));
     foreign.map_or(Ok(()), |path| Err(BrokerError::ForeignFile(path)))
 }
 
@@ -153,7 +160,8 @@ impl DataDir {
             })
         };
         let lock = take(path.join(LOCK_FILE))?;
-        // If a broker of this process was dropped, its logs stay locked until the last write in progress is done.
+        // If a broker of this process was dropped, its logs stay locked until the last write in
+        // progress is done.
         let logs = path.join(LOGS);
         if fs.exists(&logs) {
             drop(take(logs.join(milena_storage::LOCK_FILE))?);
@@ -175,8 +183,9 @@ impl DataDir {
     /// Writes the broker's address for other processes.
     pub(crate) fn announce(&self, broker: &RunningBroker) -> Result<(), BrokerError> {
         let path = self.path.join(ADDRESS_FILE);
-        let content = serde_json::to_vec_pretty(broker)
-            .map_err(|error| BrokerError::CorruptState { path: path.clone(), reason: error.to_string() })?;
+        let content = serde_json::to_vec_pretty(broker).map_err(|error| {
+            BrokerError::CorruptState { path: path.clone(), reason: error.to_string() }
+        })?;
         write_file_atomically(&*self.fs, &path, &content).map_err(BrokerError::io(path))
     }
 
@@ -184,13 +193,16 @@ impl DataDir {
     pub(crate) fn remove_announcement(&self) -> Result<(), BrokerError> {
         let path = self.path.join(ADDRESS_FILE);
         match self.fs.remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(BrokerError::io(path)(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(BrokerError::io(path)(error))
+            }
             _ => Ok(()),
         }
     }
 }
 
-/// Keeps records and passwords from the other users of the machine, and out of a Git repository around the directory.
+/// Keeps records and passwords from the other users of the machine, and out of a Git repository
+/// around the directory.
 fn make_private(dir: &Path) -> io::Result<()> {
     crate::os::restrict_to_owner(dir).and(std::fs::write(dir.join(".gitignore"), "*\n"))
 }

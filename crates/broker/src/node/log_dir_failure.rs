@@ -1,8 +1,9 @@
 //! [`LogDirFailureHandler`]: handles the failure of the log directory, and brings it back.
 //!
-//! After an I/O error, Kafka does not use a log directory again until a restart. If it was the last one, the broker halts, and the
-//! controller moves its leaderships. An embedded broker has only one directory, and nothing would restart it. So it stays in the cluster,
-//! reports the failure to the registry, and checks the disk until it works again.
+//! After an I/O error, Kafka does not use a log directory again until a restart. If it was the last
+//! one, the broker halts, and the controller moves its leaderships. An embedded broker has only one
+//! directory, and nothing would restart it. So it stays in the cluster, reports the failure to the
+//! registry, and checks the disk until it works again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +20,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// The pauses start again from the first one if the directory has worked for this long.
 const PAUSE_RESET_AFTER: Duration = Duration::from_secs(30);
 
-/// Takes a broker's partitions offline when its log directory fails, and online again when it works (Kafka:
-/// `ReplicaManager.LogDirFailureHandler`).
+/// Takes a broker's partitions offline when its log directory fails, and online again when it works
+/// (Kafka: `ReplicaManager.LogDirFailureHandler`).
 pub(crate) struct LogDirFailureHandler {
     broker: Arc<BrokerContext>,
     pause: Duration,
@@ -58,7 +59,9 @@ impl LogDirFailureHandler {
                 sleep(self.pause).await;
                 self.pause = (self.pause * 2).min(LONGEST_PAUSE);
                 let broker = self.broker.clone();
-                let Ok(next) = blocking(move || try_to_bring_back(&broker, state)).await else { return };
+                let Ok(next) = blocking(move || try_to_bring_back(&broker, state)).await else {
+                    return;
+                };
                 if next == OfflineDirState::Full && state != next {
                     tracing::warn!(
                         dir,
@@ -78,34 +81,36 @@ impl LogDirFailureHandler {
 enum OfflineDirState {
     /// It does not work.
     Failed,
-    /// Its logs are recovered, but there is not enough space for new records. Topics can be deleted, and retention continues.
+    /// Its logs are recovered, but there is not enough space for new records. Topics can be
+    /// deleted, and retention continues.
     Full,
     /// Its partitions are online again.
     BackOnline,
 }
 
-/// Takes all partitions offline and reports the failure to the registry. Repeated with each check, because the broker may have a new epoch,
-/// or the registry may have been unreachable.
+/// Takes all partitions offline and reports the failure to the registry. Repeated with each check,
+/// because the broker may have a new epoch, or the registry may have been unreachable.
 fn go_offline(broker: &BrokerContext) {
     broker.replica_manager.go_offline();
     if broker.faults.host.is_unreachable() {
         return;
     }
-    let reported =
-        broker.registry.log_dir_failed(broker.config.node_id, broker.control_requests.broker_epoch());
+    let reported = broker
+        .registry
+        .log_dir_failed(broker.config.node_id, broker.control_requests.broker_epoch());
     if let Err(error) = reported {
         tracing::debug!(%error, "cannot report the failed log directory to the registry: trying again");
     }
 }
 
-/// If the directory works again, recovers it and registers the broker again. Requests for the old broker epoch are then rejected, and the
-/// controller sends all roles and metadata again.
+/// If the directory works again, recovers it and registers the broker again. Requests for the old
+/// broker epoch are then rejected, and the controller sends all roles and metadata again.
 fn try_to_bring_back(broker: &BrokerContext, state: OfflineDirState) -> OfflineDirState {
     if broker.faults.host.is_unreachable() {
         return state;
     }
-    let is_recovered =
-        state == OfflineDirState::Full && broker.replica_manager.logs().failures().failure().is_none();
+    let is_recovered = state == OfflineDirState::Full
+        && broker.replica_manager.logs().failures().failure().is_none();
     if !is_recovered && !recover(broker) {
         return OfflineDirState::Failed;
     }
@@ -130,7 +135,9 @@ fn try_to_bring_back(broker: &BrokerContext, state: OfflineDirState) -> OfflineD
 /// Recovers the logs, if a test file can be written and synced.
 fn recover(broker: &BrokerContext) -> bool {
     let manager = &broker.replica_manager;
-    if let Err(error) = broker.disk_reserve.write(|| manager.logs().probe(), StorageError::is_disk_full) {
+    if let Err(error) =
+        broker.disk_reserve.write(|| manager.logs().probe(), StorageError::is_disk_full)
+    {
         tracing::debug!(%error, "the log directory does not work yet");
         return false;
     }

@@ -20,8 +20,8 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Sends a heartbeat in each `period`, makes this broker the controller if it is elected, and registers again if the session has timed
-    /// out.
+    /// Sends a heartbeat in each `period`, makes this broker the controller if it is elected, and
+    /// registers again if the session has timed out.
     pub(crate) fn start(broker: Arc<BrokerContext>, info: BrokerInfo, period: Duration) -> Self {
         let view = broker.registry.watch();
         let gate = broker.gate.clone();
@@ -35,7 +35,8 @@ impl Drop for Membership {
     }
 }
 
-/// Waits for a change of the registry. A broker in a black hole gets the change when the fault ends.
+/// Waits for a change of the registry. A broker in a black hole gets the change when the fault
+/// ends.
 async fn wait_for_change(
     view: &mut watch::Receiver<RegistryView>,
     host: &Host,
@@ -47,7 +48,8 @@ async fn wait_for_change(
     Ok(())
 }
 
-/// A broker's session with the registry: sends heartbeats, and passes cluster changes to the controller.
+/// A broker's session with the registry: sends heartbeats, and passes cluster changes to the
+/// controller.
 #[derive(Clone)]
 pub(crate) struct RegistrySession {
     pub(crate) broker: Arc<BrokerContext>,
@@ -55,8 +57,8 @@ pub(crate) struct RegistrySession {
 }
 
 impl RegistrySession {
-    /// Uses two loops: after the death of a broker, the controller may work for longer than the session timeout, and must not delay the
-    /// heartbeats.
+    /// Uses two loops: after the death of a broker, the controller may work for longer than the
+    /// session timeout, and must not delay the heartbeats.
     async fn run(self, view: watch::Receiver<RegistryView>, period: Duration) {
         let no_controller = Notify::new();
         tokio::select! {
@@ -65,7 +67,11 @@ impl RegistrySession {
         }
     }
 
-    async fn follow_registry(&self, mut view: watch::Receiver<RegistryView>, no_controller: &Notify) {
+    async fn follow_registry(
+        &self,
+        mut view: watch::Receiver<RegistryView>,
+        no_controller: &Notify,
+    ) {
         view.mark_changed();
         loop {
             let session = self.clone();
@@ -94,9 +100,12 @@ impl RegistrySession {
         }
     }
 
-    /// Passes the registry's state to the controller. Blocking. Call it one at a time, so that the states are applied in order.
+    /// Passes the registry's state to the controller. Blocking. Call it one at a time, so that the
+    /// states are applied in order.
     pub(crate) fn apply_registry_view(&self, view: &RegistryView) {
-        self.broker.controller.apply_registry_view(view, self.broker.control_requests.broker_epoch());
+        self.broker
+            .controller
+            .apply_registry_view(view, self.broker.control_requests.broker_epoch());
     }
 
     /// Sends a heartbeat. Registers again if the session has timed out. Blocking.
@@ -107,7 +116,11 @@ impl RegistrySession {
         let BrokerContext { registry, control_requests, config, .. } = &*self.broker;
         if registry.heartbeat(config.node_id, control_requests.broker_epoch()).is_ok() {
             let has_controller = registry.watch().borrow().controller.is_some();
-            return if has_controller { HeartbeatOutcome::Done } else { HeartbeatOutcome::NoController };
+            return if has_controller {
+                HeartbeatOutcome::Done
+            } else {
+                HeartbeatOutcome::NoController
+            };
         }
         tracing::warn!(broker = config.node_id, "the session timed out: registering again");
         if let Err(error) = control_requests.register_again(self.info.clone()) {
@@ -121,7 +134,7 @@ impl RegistrySession {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeartbeatOutcome {
     Done,
-    /// There is no controller. A failed election, for example because the registry's disk is full, does not change the registry's state. So
-    /// this broker must start another one.
+    /// There is no controller. A failed election, for example because the registry's disk is full,
+    /// does not change the registry's state. So this broker must start another one.
     NoController,
 }

@@ -1,6 +1,7 @@
 //! A broker without its sockets, from startup to shutdown.
 //!
-//! Start with [`BrokerContext`], which has all parts that requests and tasks use. `startup` creates it from a data directory.
+//! Start with [`BrokerContext`], which has all parts that requests and tasks use. `startup` creates
+//! it from a data directory.
 
 pub(crate) mod auto_create;
 mod background_tasks;

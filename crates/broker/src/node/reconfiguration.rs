@@ -7,18 +7,25 @@ use milena_protocol::ErrorCode;
 
 use super::context::BrokerContext;
 use crate::BrokerError;
-use crate::configs::{BrokerConfig, DynamicSettings, SettingResource, SettingScope, split_listener_prefix};
-use crate::control_plane::controller::{ConfigChange, ControllerError, apply_config_changes, refuse};
+use crate::configs::{
+    BrokerConfig, DynamicSettings, SettingResource, SettingScope, split_listener_prefix,
+};
+use crate::control_plane::controller::{
+    ConfigChange, ControllerError, apply_config_changes, refuse,
+};
 use crate::network::{ListenerSecurity, SharedListenerSecurity};
 
 impl BrokerContext {
-    /// Applies the saved TLS and SASL settings to the listeners, before they accept connections. Blocking.
+    /// Applies the saved TLS and SASL settings to the listeners, before they accept connections.
+    /// Blocking.
     pub(crate) fn attach_listeners(
         &self,
         listeners: BTreeMap<String, SharedListenerSecurity>,
     ) -> Result<(), BrokerError> {
         let mut saved = self.configs.load().settings.of_broker(self.config.node_id);
-        saved.retain(|name, _| listener_of(name).is_some_and(|listener| listeners.contains_key(&listener)));
+        saved.retain(|name, _| {
+            listener_of(name).is_some_and(|listener| listeners.contains_key(&listener))
+        });
         for name in saved.keys().filter_map(|name| listener_of(name)).collect::<BTreeSet<_>>() {
             listeners[&name].store(open_listener(&self.config.with_dynamic(&saved)?, &name)?);
         }
@@ -28,8 +35,8 @@ impl BrokerContext {
 
     /// Changes the settings of this broker, or with `None` the defaults of all brokers. Blocking.
     ///
-    /// If a change refers to a listener, that listener reloads its files, even if the value stays the same. This is how a certificate is
-    /// renewed.
+    /// If a change refers to a listener, that listener reloads its files, even if the value stays
+    /// the same. This is how a certificate is renewed.
     pub(crate) fn alter_broker_settings(
         &self,
         broker: Option<i32>,
@@ -37,7 +44,8 @@ impl BrokerContext {
         validate_only: bool,
     ) -> Result<(), ControllerError> {
         let listeners = self.listener_security.lock();
-        let named: BTreeSet<_> = changes.iter().filter_map(|change| listener_of(&change.name)).collect();
+        let named: BTreeSet<_> =
+            changes.iter().filter_map(|change| listener_of(&change.name)).collect();
         if broker.is_none() && !named.is_empty() {
             return refuse(
                 ErrorCode::INVALID_REQUEST,
@@ -45,14 +53,16 @@ impl BrokerContext {
             );
         }
         // Files are read before the registry is locked, because heartbeats wait for that lock.
-        let next = self.edit_settings(&mut self.configs.load().settings.clone(), broker, changes)?;
+        let next =
+            self.edit_settings(&mut self.configs.load().settings.clone(), broker, changes)?;
         let mut opened = Vec::new();
         for (name, security) in listeners.iter().filter(|(name, _)| named.contains(*name)) {
             opened.push((security, open_listener(&next, name).map_err(invalid_request)?));
         }
         if !validate_only {
-            let saved =
-                self.registry.alter_settings(|settings| self.edit_settings(settings, broker, changes));
+            let saved = self
+                .registry
+                .alter_settings(|settings| self.edit_settings(settings, broker, changes));
             saved.or_else(|error| {
                 refuse(ErrorCode::KAFKA_STORAGE_ERROR, format!("Cannot save the settings: {error}"))
             })??;
@@ -61,7 +71,8 @@ impl BrokerContext {
         Ok(())
     }
 
-    /// Returns the configuration that results for this broker. Changes `settings` only if the result is valid.
+    /// Returns the configuration that results for this broker. Changes `settings` only if the
+    /// result is valid.
     fn edit_settings(
         &self,
         settings: &mut DynamicSettings,
@@ -69,13 +80,17 @@ impl BrokerContext {
         changes: &[ConfigChange],
     ) -> Result<BrokerConfig, ControllerError> {
         let resource = SettingResource::Broker(broker);
-        let effective =
-            |settings: &DynamicSettings| self.config.with_dynamic(&settings.of_broker(self.config.node_id));
-        let values =
-            apply_config_changes(settings.of(&resource).clone(), changes.to_vec(), |name| match name {
+        let effective = |settings: &DynamicSettings| {
+            self.config.with_dynamic(&settings.of_broker(self.config.node_id))
+        };
+        let values = apply_config_changes(
+            settings.of(&resource).clone(),
+            changes.to_vec(),
+            |name| match name {
                 "log.cleanup.policy" => self.config.get(name),
                 _ => SettingScope::Broker.default_list(name),
-            })?;
+            },
+        )?;
         // A default must be valid even if this broker overrides it.
         self.config.with_dynamic(&values).map_err(invalid_request)?;
         let mut edited = settings.clone();

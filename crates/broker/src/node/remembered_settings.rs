@@ -1,5 +1,6 @@
-//! The settings that decide which data a broker keeps. The data directory stores them, so that a later start without them deletes nothing
-//! that an earlier one has kept. Kafka needs no such file: each start reads the same `server.properties`.
+//! The settings that decide which data a broker keeps. The data directory stores them, so that a
+//! later start without them deletes nothing that an earlier one has kept. Kafka needs no such file:
+//! each start reads the same `server.properties`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,10 +24,12 @@ const KEEP_ALL: [(&str, &str); 3] = [
     ("offsets.retention.minutes", "2147483647"),
 ];
 
-/// The settings of one broker. Without [`RETENTION`], the directory is older than the file, and the missing settings are unknown.
+/// The settings of one broker. Without [`RETENTION`], the directory is older than the file, and the
+/// missing settings are unknown.
 type RememberedValues = BTreeMap<String, String>;
 
-/// Completes `configs` with the remembered settings, and saves the result. `has_data` is false in the first start. Blocking.
+/// Completes `configs` with the remembered settings, and saves the result. `has_data` is false in
+/// the first start. Blocking.
 pub(crate) fn apply_remembered_settings(
     data_dir: &DataDir,
     reserve: &DiskReserve,
@@ -39,7 +42,9 @@ pub(crate) fn apply_remembered_settings(
         reason: format!("{cause}; correct the file, or move it away and set the retention again"),
     };
     let before: BTreeMap<i32, RememberedValues> = match read_file(fs, &path, FILE_MAX) {
-        Ok(content) => serde_json::from_slice(&content).map_err(|error| corrupt(error.to_string()))?,
+        Ok(content) => {
+            serde_json::from_slice(&content).map_err(|error| corrupt(error.to_string()))?
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
         Err(error) => return Err(BrokerError::io(path)(error)),
     };
@@ -53,10 +58,10 @@ pub(crate) fn apply_remembered_settings(
     }
     if after.values().any(|values| !values.contains_key(RETENTION)) {
         tracing::warn!(
-            "{0} has no record of its retention settings, so the broker does not compact, keeps all \
-             offsets, and deletes records only by the settings of their topic. To fix this, start it once \
-             with its settings and {RETENTION}, for example `milena broker --data {0} -X \
-             log.retention.hours=168`",
+            "{0} has no record of its retention settings, so the broker does not compact, keeps \
+             all offsets, and deletes records only by the settings of their topic. To fix this, \
+             start it once with its settings and {RETENTION}, for example `milena broker --data \
+             {0} -X log.retention.hours=168`",
             data_dir.path().display()
         );
     }
@@ -64,11 +69,14 @@ pub(crate) fn apply_remembered_settings(
         return Ok(());
     }
     let content = serde_json::to_vec_pretty(&after).map_err(|error| corrupt(error.to_string()))?;
-    reserve.write(|| write_file_atomically(fs, &path, &content), is_disk_full).map_err(BrokerError::io(&path))
+    reserve
+        .write(|| write_file_atomically(fs, &path, &content), is_disk_full)
+        .map_err(BrokerError::io(&path))
 }
 
-/// Returns the settings with the option `remembered`. They include check intervals, because a long interval effectively disables its task,
-/// and segment limits, because retention deletes whole segments.
+/// Returns the settings with the option `remembered`. They include check intervals, because a long
+/// interval effectively disables its task, and segment limits, because retention deletes whole
+/// segments.
 fn remembered_names() -> impl Iterator<Item = &'static str> {
     BrokerConfig::all_rows().into_iter().filter(|row| row.is_remembered).map(|row| row.broker_name)
 }
@@ -84,7 +92,9 @@ fn merge(
         let current = config.get(name);
         if config.explicit_settings.contains(name) || current != defaults.get(name) {
             values.extend(current.map(|value| (name.to_owned(), nearest_valid(name, value))));
-        } else if let Some(value) = values.get(name).filter(|value| Some(*value) != current.as_ref()) {
+        } else if let Some(value) =
+            values.get(name).filter(|value| Some(*value) != current.as_ref())
+        {
             tracing::info!(node_id = config.node_id, "using {name}={value} of the data directory");
             config.set(name, value)?;
         }
@@ -100,8 +110,8 @@ fn merge(
     Ok(())
 }
 
-/// Returns the closest value that the setting accepts. A field can hold a value that its setting does not accept, such as `Duration::ZERO`
-/// or `Duration::MAX`.
+/// Returns the closest value that the setting accepts. A field can hold a value that its setting
+/// does not accept, such as `Duration::ZERO` or `Duration::MAX`.
 fn nearest_valid(name: &str, value: String) -> String {
     match value.parse::<i128>() {
         Ok(number) if BrokerConfig::new("").set(name, &value).is_err() => {
@@ -123,11 +133,19 @@ mod tests {
     use super::*;
 
     /// Returns the configuration with which a broker runs on a directory that has data.
-    fn start(fs: &SharedFileSystem, change: impl Fn(&mut BrokerConfig)) -> Result<BrokerConfig, BrokerError> {
+    fn start(
+        fs: &SharedFileSystem,
+        change: impl Fn(&mut BrokerConfig),
+    ) -> Result<BrokerConfig, BrokerError> {
         let dir = DataDir::lock(fs, Path::new("remembered"))?;
         let mut configs = [BrokerConfig::new(dir.path())];
         change(&mut configs[0]);
-        apply_remembered_settings(&dir, &DiskReserve::new(Arc::clone(fs), dir.path()), true, &mut configs)?;
+        apply_remembered_settings(
+            &dir,
+            &DiskReserve::new(Arc::clone(fs), dir.path()),
+            true,
+            &mut configs,
+        )?;
         Ok(configs[0].clone())
     }
 
@@ -148,8 +166,12 @@ mod tests {
         let fs = MemoryFileSystem::shared();
         start(&fs, |_| {}).unwrap();
         for content in ["", r#"{"1":{"log.retention.ms":"x"}}"#] {
-            write_file_atomically(&*fs, &Path::new("remembered").join(FILE), content.as_bytes()).unwrap();
-            assert!(matches!(start(&fs, |_| {}), Err(BrokerError::CorruptState { .. })), "{content}");
+            write_file_atomically(&*fs, &Path::new("remembered").join(FILE), content.as_bytes())
+                .unwrap();
+            assert!(
+                matches!(start(&fs, |_| {}), Err(BrokerError::CorruptState { .. })),
+                "{content}"
+            );
         }
     }
 

@@ -1,7 +1,7 @@
 //! Startup: creates a [`BrokerContext`] from a locked data directory.
 //!
-//! The order matters for a crash: the cluster state is read and saved before the log directory gets the cluster id. So no log can belong to
-//! a cluster whose state is lost.
+//! The order matters for a crash: the cluster state is read and saved before the log directory gets
+//! the cluster id. So no log can belong to a cluster whose state is lost.
 
 use std::sync::Arc;
 
@@ -17,7 +17,9 @@ use crate::BrokerError;
 use crate::authorizer::Authorizer;
 use crate::configs::{BrokerConfig, GroupConfigs, SharedConfigs};
 use crate::control_plane::ControlRequestHandler;
-use crate::control_plane::controller::{ControlTransport, Controller, ControllerConfig, LeaderRebalance};
+use crate::control_plane::controller::{
+    ControlTransport, Controller, ControllerConfig, LeaderRebalance,
+};
 use crate::control_plane::registry::{
     CLUSTER_REGISTRY_FILE, ClusterRegistry, ClusterRegistryError, RegistryConfig, RegistryStore,
     SINGLE_BROKER_REGISTRY_FILE,
@@ -45,8 +47,8 @@ pub(crate) enum RegistryOwner {
     Shared(Arc<ClusterRegistry>),
 }
 
-/// Recovers the data on disk and registers the broker. A single broker becomes the controller and assigns itself its partitions; in a
-/// cluster, the controller does that. Blocking.
+/// Recovers the data on disk and registers the broker. A single broker becomes the controller and
+/// assigns itself its partitions; in a cluster, the controller does that. Blocking.
 pub(crate) fn create_context(
     mut config: BrokerConfig,
     data_dir: DataDir,
@@ -66,15 +68,23 @@ pub(crate) fn create_context(
             reject_cluster_dir(&data_dir)?;
             reject_orphaned_logs(&data_dir)?;
             let has_data = data_dir.file_system().exists(&data_dir.path().join(LOGS));
-            apply_remembered_settings(&data_dir, &disk_reserve, has_data, std::slice::from_mut(&mut config))?;
+            apply_remembered_settings(
+                &data_dir,
+                &disk_reserve,
+                has_data,
+                std::slice::from_mut(&mut config),
+            )?;
             let store = RegistryStore::new(
                 data_dir.file_system().clone(),
                 data_dir.path(),
                 SINGLE_BROKER_REGISTRY_FILE,
             );
             disk_reserve = store.reserve().clone();
-            let registry =
-                ClusterRegistry::open_as(store, RegistryConfig::default(), config.cluster_id.as_deref())?;
+            let registry = ClusterRegistry::open_as(
+                store,
+                RegistryConfig::default(),
+                config.cluster_id.as_deref(),
+            )?;
             registry.set_passwords(&config.scram_users).map_err(to_broker_error)?;
             Arc::new(registry)
         }
@@ -85,13 +95,19 @@ pub(crate) fn create_context(
     let logs = open_logs(&config, &data_dir, &configs, &clock)?;
     rename_stray_logs(&logs, state, config.node_id);
     let metadata_cache = Arc::new(MetadataCache::new(state.cluster_id.clone()));
-    let replica_manager =
-        ReplicaManager::new(config.node_id, logs, config.log.clone(), configs.clone(), clock.clone())
-            .with_lag_time_max(config.replica_lag_time_max)
-            .with_disk_faults(faults.machine.disk.clone());
+    let replica_manager = ReplicaManager::new(
+        config.node_id,
+        logs,
+        config.log.clone(),
+        configs.clone(),
+        clock.clone(),
+    )
+    .with_lag_time_max(config.replica_lag_time_max)
+    .with_disk_faults(faults.machine.disk.clone());
     let replica_manager = Arc::new(replica_manager);
     let intact_logs = replica_manager.find_intact_logs(state);
-    let registration = registry.register(info.clone(), intact_logs.clone()).map_err(to_broker_error)?;
+    let registration =
+        registry.register(info.clone(), intact_logs.clone()).map_err(to_broker_error)?;
     let control_requests = Arc::new(ControlRequestHandler::new(
         registration,
         intact_logs,
@@ -134,8 +150,10 @@ pub(crate) fn create_context(
     let (decided, receiver) = mpsc::unbounded_channel();
     let shard_config = TransactionShardConfig { broker: config.transactions.clone(), decided };
     let transactions = TransactionCoordinator::new(deps.with_config(shard_config), receiver);
-    let share_deps =
-        RuntimeDeps { write_timeout: share.write_timeout, ..deps.with_config(share.state_topic.clone()) };
+    let share_deps = RuntimeDeps {
+        write_timeout: share.write_timeout,
+        ..deps.with_config(share.state_topic.clone())
+    };
     let groups = GroupCoordinator::new(deps);
     let pool = || {
         ConnectionPool::new(
@@ -144,11 +162,15 @@ pub(crate) fn create_context(
             config.socket.max_broker_connections,
         )
     };
-    let transaction_channels =
-        TransactionChannels { to_coordinators: pool(), to_leaders: pool(), fence: MarkerFence::default() };
+    let transaction_channels = TransactionChannels {
+        to_coordinators: pool(),
+        to_leaders: pool(),
+        fence: MarkerFence::default(),
+    };
     if let Err(error) = disk_reserve.allocate() {
         replica_manager.logs().fail(&error);
-        // Go offline now, because the first request could arrive before the failure handler has run.
+        // Go offline now, because the first request could arrive before the failure handler has
+        // run.
         replica_manager.go_offline();
     }
     let fetch_memory = ClientMemory::new(config.fetch_memory);
@@ -194,7 +216,9 @@ fn listen_to_configs(
     let (id, replicas, controller) =
         (replicas.node_id(), Arc::downgrade(replicas), Arc::downgrade(controller));
     let apply = move |topic: Option<&str>| {
-        let Some((replicas, controller)) = replicas.upgrade().zip(controller.upgrade()) else { return };
+        let Some((replicas, controller)) = replicas.upgrade().zip(controller.upgrade()) else {
+            return;
+        };
         match topic {
             Some(topic) => replicas.topic_configs_changed(topic),
             None => {
@@ -234,12 +258,14 @@ fn reject_cluster_dir(data_dir: &DataDir) -> Result<(), BrokerError> {
         return Ok(());
     }
     let dir = data_dir.path().display();
-    let reason =
-        format!("{dir} belongs to a cluster of several brokers: start the cluster, or use another directory");
+    let reason = format!(
+        "{dir} belongs to a cluster of several brokers: start the cluster, or use another directory"
+    );
     Err(BrokerError::InvalidConfig(reason))
 }
 
-/// Rejects logs without a cluster state: a new state would belong to another cluster, and the logs would not be accessible.
+/// Rejects logs without a cluster state: a new state would belong to another cluster, and the logs
+/// would not be accessible.
 fn reject_orphaned_logs(data_dir: &DataDir) -> Result<(), BrokerError> {
     let (fs, state) = (data_dir.file_system(), data_dir.path().join(SINGLE_BROKER_REGISTRY_FILE));
     let logs = data_dir.path().join(LOGS);
@@ -266,7 +292,11 @@ fn open_logs(
     };
     let options = LogManagerOptions {
         fsync: config.fsync,
-        producer_id_expiration_ms: config.producer_id_expiration.as_millis().try_into().unwrap_or(i64::MAX),
+        producer_id_expiration_ms: config
+            .producer_id_expiration
+            .as_millis()
+            .try_into()
+            .unwrap_or(i64::MAX),
         recovery_threads: configs
             .broker_value("num.recovery.threads.per.data.dir")
             .unwrap_or(config.num_recovery_threads),

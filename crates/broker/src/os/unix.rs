@@ -10,7 +10,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// Whether a listener can bind a port that another socket has bound, if both set SO_REUSEADDR.
 pub(crate) const CAN_RESERVE_PORTS: bool = cfg!(target_os = "linux");
 
-/// Whether the system ignores a SYN if the accept queue is full. Other systems can refuse or reset the connection.
+/// Whether the system ignores a SYN if the accept queue is full. Other systems can refuse or reset
+/// the connection.
 pub(crate) const FULL_BACKLOG_IS_SILENT: bool = cfg!(target_os = "linux");
 
 /// Returns the argument of `listen` for a queue of `length` connections. The system can limit it.
@@ -34,7 +35,9 @@ pub(crate) fn raise_open_file_limit() -> Option<u64> {
         None => Some(APPLE_OPEN_MAX),
     };
     let is_raised = current.is_some_and(|current| wanted.is_none_or(|wanted| wanted > current));
-    if is_raised && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }) {
+    if is_raised
+        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum })
+    {
         tracing::debug!(?current, ?wanted, %error, "cannot raise the limit for open files");
         return current;
     }

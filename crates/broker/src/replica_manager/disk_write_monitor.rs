@@ -5,23 +5,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use milena_storage::fs::DiskFaults;
 use tokio::time::Instant;
 
-/// A write slower than this counts as slow. It normally takes microseconds, unless the operating system makes it wait for the disk: too
-/// many dirty pages, or a stuck file system journal.
+/// A write slower than this counts as slow. It normally takes microseconds, unless the operating
+/// system makes it wait for the disk: too many dirty pages, or a stuck file system journal.
 const SLOW_WRITE_MS: u64 = 20;
 /// After a slow write, the following writes use blocking threads for this many times its duration.
 const PAUSE_FACTOR: u64 = 50;
 
-/// Decides from the duration of the last writes whether this broker may write on threads that serve connections.
+/// Decides from the duration of the last writes whether this broker may write on threads that serve
+/// connections.
 #[derive(Debug)]
 pub(crate) struct DiskWriteMonitor {
-    /// Injected faults. A disk that a test slows down counts as slow from the first write, since these threads serve other brokers of an
-    /// embedded cluster, too.
+    /// Injected faults. A disk that a test slows down counts as slow from the first write, since
+    /// these threads serve other brokers of an embedded cluster, too.
     faults: DiskFaults,
     created: Instant,
-    /// Start of the write in progress, in milliseconds since `created`; 0 for none. With several writes at once, only the last one is
-    /// recorded.
+    /// Start of the write in progress, in milliseconds since `created`; 0 for none. With several
+    /// writes at once, only the last one is recorded.
     writing_since: AtomicU64,
-    /// End of the period in which writes use blocking threads, in milliseconds since `created`; 0 if no write was slow.
+    /// End of the period in which writes use blocking threads, in milliseconds since `created`; 0
+    /// if no write was slow.
     slow_until: AtomicU64,
 }
 
@@ -59,7 +61,8 @@ impl DiskWriteMonitor {
         if took_ms > SLOW_WRITE_MS {
             tracing::warn!(
                 took_ms,
-                "a write to the page cache waited for the disk: writes use blocking threads for a while"
+                "a write to the page cache waited for the disk: writes use blocking threads for a \
+                 while"
             );
             self.slow_until.store(now + took_ms * PAUSE_FACTOR, Ordering::Relaxed);
         }

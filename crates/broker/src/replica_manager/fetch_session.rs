@@ -1,8 +1,9 @@
 //! [`FetchSessionCache`]: incremental fetch sessions of consumers and followers (KIP-227).
 //!
-//! A request in a session names only the partitions that changed since the previous request; the response names only partitions with new
-//! data. The session registers a waiter with all of its partitions. So a request reads only the partitions that it names, those that
-//! changed since the previous request, and those with more data to return. Idle partitions cost nothing.
+//! A request in a session names only the partitions that changed since the previous request; the
+//! response names only partitions with new data. The session registers a waiter with all of its
+//! partitions. So a request reads only the partitions that it names, those that changed since the
+//! previous request, and those with more data to return. Idle partitions cost nothing.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -21,11 +22,14 @@ use crate::principal::Principal;
 
 /// `max.incremental.fetch.session.cache.slots`.
 const MAX_SESSIONS: usize = 1_000;
-/// Memory limit for all sessions together. Kafka limits only their number, but one request of 10 MB creates a session of 130 MB.
+/// Memory limit for all sessions together. Kafka limits only their number, but one request of 10 MB
+/// creates a session of 130 MB.
 const MAX_BYTES: usize = 64 << 20;
-/// Memory limit for one session, about 40,000 partitions, so that a few large sessions cannot take all the memory.
+/// Memory limit for one session, about 40,000 partitions, so that a few large sessions cannot take
+/// all the memory.
 const MAX_SESSION_BYTES: usize = MAX_BYTES / 4;
-/// A session that was idle for this long may be evicted (`min.incremental.fetch.session.eviction.ms`).
+/// A session that was idle for this long may be evicted
+/// (`min.incremental.fetch.session.eviction.ms`).
 const MIN_EVICTION: Duration = Duration::from_mins(2);
 /// The session id of a client without a session.
 const NO_SESSION: i32 = 0;
@@ -36,14 +40,15 @@ const FINAL_EPOCH: i32 = -1;
 
 /// The fetch sessions of one broker, limited in number and in bytes.
 ///
-/// A new session evicts idle sessions. A follower's session may evict any client's session. A client gets no session if there is no room:
-/// it then names all partitions in each request.
+/// A new session evicts idle sessions. A follower's session may evict any client's session. A
+/// client gets no session if there is no room: it then names all partitions in each request.
 #[derive(Debug, Default)]
 pub(crate) struct FetchSessionCache {
     sessions: HashMap<i32, FetchSession>,
     /// Sum of all [`FetchSession::bytes`].
     bytes: usize,
-    /// Partitions of closed sessions. They are dropped without the cache's lock, because that takes one lock for each partition.
+    /// Partitions of closed sessions. They are dropped without the cache's lock, because that takes
+    /// one lock for each partition.
     ended: Vec<CachedPartitions>,
     hasher: RandomState,
 }
@@ -72,7 +77,8 @@ pub(crate) struct FetchClient {
 
 /// A fetch request, within a session or without one (Kafka: `FetchContext`).
 ///
-/// Dropped before [`finish`](Self::finish), it closes the session: the client is gone and got no response.
+/// Dropped before [`finish`](Self::finish), it closes the session: the client is gone and got no
+/// response.
 #[derive(Debug)]
 pub(crate) struct FetchContext {
     sessions: Arc<Mutex<FetchSessionCache>>,
@@ -88,8 +94,9 @@ impl FetchContext {
     /// Starts a request. `random_id` generates session ids.
     ///
     /// # Errors
-    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, or FETCH_SESSION_TOPIC_ID_ERROR if the client switched between topic names
-    /// and topic ids within the session. The client then starts a new session.
+    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, or FETCH_SESSION_TOPIC_ID_ERROR if
+    /// the client switched between topic names and topic ids within the session. The client then
+    /// starts a new session.
     pub(crate) fn begin(
         sessions: &Arc<Mutex<FetchSessionCache>>,
         request: &FetchRequest,
@@ -118,12 +125,14 @@ impl FetchContext {
             }
         }
         if is_incremental && bytes == 0 && client.follower.is_none() {
-            // A client that has removed its last partition needs no session any more. This request is then one without a session.
+            // A client that has removed its last partition needs no session any more. This request
+            // is then one without a session.
             sessions.lock().remove(std::mem::replace(&mut session_id, NO_SESSION));
             partitions.add_all(request);
         }
         partitions.clock.set(now);
-        let fetch = Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
+        let fetch =
+            Self { sessions: sessions.clone(), session_id, client, is_incremental, partitions };
         if is_incremental
             && session_id != NO_SESSION
             && bytes != before
@@ -141,7 +150,8 @@ impl FetchContext {
         self.session_id
     }
 
-    /// Builds the response from the last read of each partition, and keeps the session. An incremental response omits unchanged partitions.
+    /// Builds the response from the last read of each partition, and keeps the session. An
+    /// incremental response omits unchanged partitions.
     pub(crate) fn finish(mut self, reads: Vec<PartitionRead>) -> Vec<FetchableTopicResponse> {
         let follower = self.client.follower.filter(|_| self.session_id != NO_SESSION);
         let responses = self.partitions.answered(reads, self.is_incremental, follower);
@@ -149,7 +159,8 @@ impl FetchContext {
         responses
     }
 
-    /// Ends a request without reading. Returns the session id for the response: a full fetch then gets no session.
+    /// Ends a request without reading. Returns the session id for the response: a full fetch then
+    /// gets no session.
     pub(crate) fn finish_without_reading(self) -> i32 {
         if self.is_incremental { self.keep_session() } else { NO_SESSION }
     }
@@ -178,7 +189,8 @@ fn drop_ended(sessions: &Mutex<FetchSessionCache>) {
 }
 
 impl FetchSessionCache {
-    /// Returns the number that stands for a principal. Another principal can neither use its sessions nor close them.
+    /// Returns the number that stands for a principal. Another principal can neither use its
+    /// sessions nor close them.
     pub(crate) fn owner(&self, principal: &Principal) -> u64 {
         self.hasher.hash_one(principal)
     }
@@ -194,22 +206,26 @@ impl FetchSessionCache {
         client: FetchClient,
         now: Duration,
     ) -> Result<CachedPartitions, ErrorCode> {
-        let session =
-            self.session_of(request.session_id, client).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+        let session = self
+            .session_of(request.session_id, client)
+            .ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         if session.next_epoch != request.session_epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         if session.client != client {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
-        // The client must not send the next request of a session before it has received the response to the previous one.
+        // The client must not send the next request of a session before it has received the
+        // response to the previous one.
         let partitions = session.partitions.take().ok_or(ErrorCode::INVALID_FETCH_SESSION_EPOCH)?;
-        session.next_epoch = if session.next_epoch == i32::MAX { 1 } else { session.next_epoch + 1 };
+        session.next_epoch =
+            if session.next_epoch == i32::MAX { 1 } else { session.next_epoch + 1 };
         session.used_at = now;
         Ok(partitions)
     }
 
-    /// Creates a session with `bytes` of partitions and returns its id; [`NO_SESSION`] when there is no room.
+    /// Creates a session with `bytes` of partitions and returns its id; [`NO_SESSION`] when there
+    /// is no room.
     fn create_session(
         &mut self,
         bytes: usize,
@@ -240,7 +256,8 @@ impl FetchSessionCache {
         bytes <= before || (bytes <= MAX_SESSION_BYTES && self.bytes <= MAX_BYTES)
     }
 
-    /// Evicts sessions until there is room for `bytes` more. Returns false if that is impossible (Kafka: `FetchSessionCache.tryEvict`).
+    /// Evicts sessions until there is room for `bytes` more. Returns false if that is impossible
+    /// (Kafka: `FetchSessionCache.tryEvict`).
     fn try_evict(&mut self, bytes: usize, client: FetchClient, now: Duration) -> bool {
         if bytes > MAX_SESSION_BYTES {
             return false;
@@ -258,8 +275,8 @@ impl FetchSessionCache {
         true
     }
 
-    /// Removes a follower's earlier sessions, because it needs only one. An older one is from before a restart of the follower, or from its
-    /// previous role.
+    /// Removes a follower's earlier sessions, because it needs only one. An older one is from
+    /// before a restart of the follower, or from its previous role.
     fn remove_older_sessions_of(&mut self, client: FetchClient) {
         if client.follower.is_some() {
             let older = self.sessions.iter().filter(|(_, session)| session.client == client);
@@ -291,7 +308,8 @@ pub(crate) struct CachedPartitions {
     indexes: HashMap<(Arc<TopicKey>, i32), usize>,
     /// Unused indexes of `partitions`.
     free: Vec<usize>,
-    /// Indexes of the partitions to read, in this order. A partition that returned records moves to the end.
+    /// Indexes of the partitions to read, in this order. A partition that returned records moves to
+    /// the end.
     due: Vec<usize>,
     /// Approximate memory use.
     bytes: usize,
@@ -342,8 +360,9 @@ fn partition_bytes(topic: &TopicKey) -> usize {
 }
 
 impl CachedPartitions {
-    /// Adds and removes the partitions that a request names. If it does both with a partition, a client's session loses it, as in Kafka. A
-    /// follower does that to get the full state of the partition again.
+    /// Adds and removes the partitions that a request names. If it does both with a partition, a
+    /// client's session loses it, as in Kafka. A follower does that to get the full state of the
+    /// partition again.
     fn change(&mut self, request: &FetchRequest) {
         let is_follower = request.replica_state.replica_id >= 0;
         if is_follower {
@@ -367,7 +386,8 @@ impl CachedPartitions {
 
     fn forget_all(&mut self, request: &FetchRequest) {
         for forgotten in &request.forgotten_topics_data {
-            let topic = Arc::new(TopicKey { name: forgotten.topic.clone(), id: forgotten.topic_id });
+            let topic =
+                Arc::new(TopicKey { name: forgotten.topic.clone(), id: forgotten.topic_id });
             for partition in &forgotten.partitions {
                 self.forget(&topic, *partition);
             }
@@ -423,7 +443,8 @@ impl CachedPartitions {
         }
     }
 
-    /// Makes all partitions due if the client's permissions have changed, so that idle ones are authorized again, too.
+    /// Makes all partitions due if the client's permissions have changed, so that idle ones are
+    /// authorized again, too.
     pub(crate) fn set_rights_version(&mut self, version: u64) {
         if std::mem::replace(&mut self.rights_version, version) != version {
             (0..self.partitions.len()).for_each(|index| self.set_due(index));
@@ -436,7 +457,10 @@ impl CachedPartitions {
     }
 
     /// Looks up the partitions to read, and registers the session's waiter with new ones.
-    pub(crate) fn find_due(&mut self, find: &impl Fn(&TopicKey, i32) -> Result<Arc<Partition>, ErrorCode>) {
+    pub(crate) fn find_due(
+        &mut self,
+        find: &impl Fn(&TopicKey, i32) -> Result<Arc<Partition>, ErrorCode>,
+    ) {
         for index in self.waiter.take_changed() {
             self.set_due(index);
         }
@@ -445,7 +469,8 @@ impl CachedPartitions {
         }
     }
 
-    /// Whether the condition holds for the topic and the number of any partition, including idle ones.
+    /// Whether the condition holds for the topic and the number of any partition, including idle
+    /// ones.
     pub(crate) fn any(&self, condition: impl Fn(&TopicKey, i32) -> bool) -> bool {
         self.indexes.keys().any(|(topic, partition)| condition(topic, *partition))
     }
@@ -459,7 +484,8 @@ impl CachedPartitions {
         let Some(Some(cached)) = self.partitions.get_mut(index) else { return false };
         cached.partition = find(&cached.topic, cached.requested.partition);
         let Ok(partition) = &cached.partition else { return true };
-        let is_known = cached.registration.as_ref().is_some_and(|known| partition.has_registered(known));
+        let is_known =
+            cached.registration.as_ref().is_some_and(|known| partition.has_registered(known));
         if !is_known {
             // Register before reading, so that no append between the two is missed.
             cached.registration = Some(partition.register(&self.waiter, index));
@@ -478,7 +504,8 @@ impl CachedPartitions {
         }
     }
 
-    /// Waits until `missing` more bytes can be read than at the last read, or until another event, such as a new leader. Cancel safe.
+    /// Waits until `missing` more bytes can be read than at the last read, or until another event,
+    /// such as a new leader. Cancel safe.
     pub(crate) async fn wait_for_changes(
         &mut self,
         missing: u64,
@@ -494,7 +521,8 @@ impl CachedPartitions {
                 self.set_due(index);
                 let Some(Some(cached)) = self.partitions.get_mut(index) else { continue };
                 let Ok(partition) = &cached.partition else { continue };
-                let before = std::mem::replace(&mut cached.last_progress, partition.progress(is_follower));
+                let before =
+                    std::mem::replace(&mut cached.last_progress, partition.progress(is_follower));
                 has_event |= cached.last_progress.events != before.events;
                 bytes = bytes.saturating_add(cached.last_progress.bytes.wrapping_sub(before.bytes));
             }
@@ -516,7 +544,10 @@ impl CachedPartitions {
             let Some(Some(cached)) = self.partitions.get_mut(index) else { continue };
             let has_changed = cached.answered(&data);
             // Do not keep deleted partitions in memory through idle sessions.
-            let found = std::mem::replace(&mut cached.partition, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            let found = std::mem::replace(
+                &mut cached.partition,
+                Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+            );
             cached.is_due = !is_idle;
             if has_records(&data) {
                 got_records.push(index);
@@ -549,7 +580,8 @@ impl CachedPartition {
         self.registration.is_some()
     }
 
-    /// Whether the response must include this partition. Remembers the offsets as sent (Kafka: `CachedPartition.maybeUpdateResponseData`).
+    /// Whether the response must include this partition. Remembers the offsets as sent (Kafka:
+    /// `CachedPartition.maybeUpdateResponseData`).
     fn answered(&mut self, data: &PartitionData) -> bool {
         let current = ResponseOffsets {
             high_watermark: data.high_watermark,
@@ -558,7 +590,8 @@ impl CachedPartition {
         };
         let failed = !data.error_code.is_ok() || data.diverging_epoch.end_offset >= 0;
         let redirected = data.preferred_read_replica >= 0;
-        let has_changed = has_records(data) || failed || redirected || self.last_response != Some(current);
+        let has_changed =
+            has_records(data) || failed || redirected || self.last_response != Some(current);
         // Errors are repeated in every response.
         self.last_response = (!failed).then_some(current);
         has_changed
@@ -581,7 +614,8 @@ mod tests {
     type Sessions = Arc<Mutex<FetchSessionCache>>;
 
     fn topic(partitions: &[i32]) -> FetchTopic {
-        let requested = |partition: &i32| FetchPartition { partition: *partition, ..Default::default() };
+        let requested =
+            |partition: &i32| FetchPartition { partition: *partition, ..Default::default() };
         let partitions = partitions.iter().map(requested).collect();
         FetchTopic { topic: "t".to_owned(), partitions, ..Default::default() }
     }
@@ -599,13 +633,19 @@ mod tests {
         fetch.partitions.due().map(|(_, cached)| cached.requested.partition).collect()
     }
 
-    /// Ends a fetch with one read result for each partition that is due. Returns the partitions in the response.
+    /// Ends a fetch with one read result for each partition that is due. Returns the partitions in
+    /// the response.
     fn finish(fetch: FetchContext, found: Vec<(PartitionData, bool)>) -> Vec<i32> {
         let indexes: Vec<_> = fetch.partitions.due().map(|(index, _)| index).collect();
         assert_eq!(indexes.len(), found.len());
         let to_partition_read = |(index, (data, is_idle))| PartitionRead { index, data, is_idle };
-        let responses = fetch.finish(indexes.into_iter().zip(found).map(to_partition_read).collect());
-        responses.iter().flat_map(|topic| &topic.partitions).map(|data| data.partition_index).collect()
+        let responses =
+            fetch.finish(indexes.into_iter().zip(found).map(to_partition_read).collect());
+        responses
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|data| data.partition_index)
+            .collect()
     }
 
     #[test]
@@ -613,8 +653,11 @@ mod tests {
         for (replica_id, expected) in [(-1, vec![0]), (2, vec![0, 1])] {
             let mut change = request(7, 1, &[0, 1]);
             change.replica_state.replica_id = replica_id;
-            change.forgotten_topics_data =
-                vec![ForgottenTopic { topic: "t".to_owned(), partitions: vec![1], ..Default::default() }];
+            change.forgotten_topics_data = vec![ForgottenTopic {
+                topic: "t".to_owned(),
+                partitions: vec![1],
+                ..Default::default()
+            }];
             let mut partitions = CachedPartitions::default();
             partitions.change(&change);
             assert!(partitions.due().map(|(_, cached)| cached.requested.partition).eq(expected));
@@ -635,10 +678,13 @@ mod tests {
     #[test]
     fn session_reads_and_returns_only_changed_partitions() {
         let sessions = Sessions::default();
-        let begin = |request: &FetchRequest| FetchContext::begin(&sessions, request, CONSUMER, at(0), || 77);
+        let begin = |request: &FetchRequest| {
+            FetchContext::begin(&sessions, request, CONSUMER, at(0), || 77)
+        };
         let fetch = begin(&request(0, 0, &[0, 1, 2, 3])).unwrap();
         assert_eq!((fetch.session_id(), due(&fetch)), (77, vec![0, 1, 2, 3]));
-        let failed = PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..data(1, -1, b"") };
+        let failed =
+            PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..data(1, -1, b"") };
         let found = vec![
             (data(0, 5, b"abc"), false),
             (failed.clone(), false),
@@ -647,7 +693,8 @@ mod tests {
         ];
         assert_eq!(finish(fetch, found), [0, 1, 2, 3]);
 
-        // Partition 0 returned records and is read last. 2 is idle. 1 repeats its error, 3 is unchanged.
+        // Partition 0 returned records and is read last. 2 is idle. 1 repeats its error, 3 is
+        // unchanged.
         let fetch = begin(&request(77, 1, &[])).unwrap();
         assert_eq!(due(&fetch), [1, 3, 0]);
         let found = vec![(failed, false), (data(3, 5, b""), true), (data(0, 6, b""), true)];
@@ -668,7 +715,11 @@ mod tests {
         };
         let error = |id, epoch, client| begin(id, epoch, client).err();
         let first = begin(0, 0, CONSUMER).unwrap();
-        assert_eq!(error(5, 1, CONSUMER), Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH), "not answered yet");
+        assert_eq!(
+            error(5, 1, CONSUMER),
+            Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH),
+            "not answered yet"
+        );
         finish(first, vec![(data(0, 0, b""), true)]);
         assert_eq!(error(6, 1, CONSUMER), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
         assert_eq!(error(5, 2, CONSUMER), Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
@@ -683,17 +734,24 @@ mod tests {
     #[test]
     fn session_closes_when_its_client_disconnects() {
         let sessions = Sessions::default();
-        let fetch = FetchContext::begin(&sessions, &request(0, 0, &[0]), CONSUMER, at(0), || 5).unwrap();
+        let fetch =
+            FetchContext::begin(&sessions, &request(0, 0, &[0]), CONSUMER, at(0), || 5).unwrap();
         drop(fetch);
         let cache = sessions.lock();
         assert_eq!((cache.sessions.len(), cache.bytes), (0, 0));
     }
 
     /// Opens a session with this many partitions. Returns its id, 0 if there was no room.
-    fn create_session(sessions: &Sessions, client: FetchClient, partitions: i32, now: Duration) -> i32 {
+    fn create_session(
+        sessions: &Sessions,
+        client: FetchClient,
+        partitions: i32,
+        now: Duration,
+    ) -> i32 {
         let next = sessions.lock().sessions.keys().max().map_or(1, |last| last + 1);
         let all: Vec<i32> = (0..partitions).collect();
-        let fetch = FetchContext::begin(sessions, &request(0, 0, &all), client, now, || next).unwrap();
+        let fetch =
+            FetchContext::begin(sessions, &request(0, 0, &all), client, now, || next).unwrap();
         let id = fetch.session_id();
         finish(fetch, all.into_iter().map(|partition| (data(partition, 0, b""), true)).collect());
         id
@@ -707,10 +765,12 @@ mod tests {
         }
         assert_eq!(create_session(&sessions, CONSUMER, 1, at(60)), 0);
         // At 121 s, all sessions but the first one have been idle for too long.
-        let fetch = FetchContext::begin(&sessions, &request(1, 1, &[]), CONSUMER, at(61), || 0).unwrap();
+        let fetch =
+            FetchContext::begin(&sessions, &request(1, 1, &[]), CONSUMER, at(61), || 0).unwrap();
         finish(fetch, Vec::new());
         assert_ne!(create_session(&sessions, CONSUMER, 1, at(121)), 0);
-        let keys = || sessions.lock().sessions.keys().copied().collect::<std::collections::BTreeSet<_>>();
+        let keys =
+            || sessions.lock().sessions.keys().copied().collect::<std::collections::BTreeSet<_>>();
         assert!(keys().contains(&1) && !keys().contains(&2));
         // A follower evicts a client's session that is not idle.
         assert_ne!(create_session(&sessions, FOLLOWER, 1, at(121)), 0);
@@ -748,7 +808,10 @@ mod tests {
         let fetch = FetchContext::begin(&sessions, &forget, CONSUMER, at(121), || 0).unwrap();
         finish(fetch, Vec::new());
         let cache = sessions.lock();
-        assert_eq!(cache.bytes, cache.sessions.values().map(|session| session.bytes).sum::<usize>());
+        assert_eq!(
+            cache.bytes,
+            cache.sessions.values().map(|session| session.bytes).sum::<usize>()
+        );
         assert!(cache.bytes <= 2 * MAX_SESSION_BYTES);
     }
 }

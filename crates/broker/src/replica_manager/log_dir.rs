@@ -9,7 +9,8 @@ use super::{HostedPartition, HostedTopic, HostedTopics, ReplicaManager};
 use crate::cluster_state::ClusterState;
 
 impl ReplicaManager {
-    /// Waits until the log directory has failed, and returns the cause. Returns at once if it has already failed.
+    /// Waits until the log directory has failed, and returns the cause. Returns at once if it has
+    /// already failed.
     pub(crate) async fn wait_for_log_dir_failure(&self) -> String {
         loop {
             if let Some(failure) = self.logs.failures().failure() {
@@ -24,9 +25,11 @@ impl ReplicaManager {
         self.offline.load(Ordering::SeqCst)
     }
 
-    /// Stops serving all partitions because the log directory has failed (Kafka: `ReplicaManager.handleLogDirFailure`).
+    /// Stops serving all partitions because the log directory has failed (Kafka:
+    /// `ReplicaManager.handleLogDirFailure`).
     ///
-    /// All requests get KAFKA_STORAGE_ERROR, including those that are waiting, and so does the controller for LeaderAndIsr. Blocking.
+    /// All requests get KAFKA_STORAGE_ERROR, including those that are waiting, and so does the
+    /// controller for LeaderAndIsr. Blocking.
     pub(crate) fn go_offline(&self) {
         let _changing = self.topics_lock.lock();
         if self.offline.swap(true, Ordering::SeqCst) {
@@ -34,11 +37,14 @@ impl ReplicaManager {
         }
         // The partitions start with these high watermarks when the directory is back.
         let partitions = self.partitions();
-        let known = partitions.iter().map(|partition| (partition.name().clone(), partition.high_watermark()));
+        let known = partitions
+            .iter()
+            .map(|partition| (partition.name().clone(), partition.high_watermark()));
         self.high_watermarks.lock().extend(known);
         let mut next = HostedTopics::clone(&self.topics.load());
         for hosted in next.values_mut() {
-            let offline = hosted.partitions.keys().map(|number| (*number, HostedPartition::Offline));
+            let offline =
+                hosted.partitions.keys().map(|number| (*number, HostedPartition::Offline));
             *hosted = Arc::new(HostedTopic { id: hosted.id, partitions: offline.collect() });
         }
         self.topics.store(Arc::new(next));
@@ -48,8 +54,8 @@ impl ReplicaManager {
         self.role_watches.lock().values().for_each(|watch| watch.notify_one());
     }
 
-    /// Recovers the logs of the failed directory, and deletes logs that are no longer assigned to this broker. Does not serve them yet.
-    /// Blocking.
+    /// Recovers the logs of the failed directory, and deletes logs that are no longer assigned to
+    /// this broker. Does not serve them yet. Blocking.
     pub(crate) fn recover_logs(&self, state: &ClusterState) -> Result<(), StorageError> {
         let config_of = |topic: &str| self.log_config(topic);
         self.logs.recover(config_of, self.clock.now_ms())?;
@@ -61,22 +67,24 @@ impl ReplicaManager {
     pub(crate) fn delete_old_segments_offline(&self) {
         let known = self.high_watermarks.lock().clone();
         for log in self.logs.logs() {
-            // Changed settings reach only online partitions, but a shorter retention is the usual cure for a full disk.
+            // Changed settings reach only online partitions, but a shorter retention is the usual
+            // cure for a full disk.
             log.log().lock().set_config(self.log_config(&log.topic_partition().topic));
             let high_watermark = known.get(log.topic_partition()).copied().unwrap_or(0);
             delete_old_segments(&log, self.clock.now_ms(), || high_watermark);
         }
     }
 
-    /// Serves partitions again. Starts without any, as after a broker start, until the controller assigns roles.
+    /// Serves partitions again. Starts without any, as after a broker start, until the controller
+    /// assigns roles.
     pub(crate) fn go_online(&self) {
         let _changing = self.topics_lock.lock();
         self.topics.store(Arc::default());
         self.offline.store(false, Ordering::SeqCst);
     }
 
-    /// Deletes the logs that are not assigned to this broker, including those without a role yet, and those whose deletion failed before.
-    /// Blocking.
+    /// Deletes the logs that are not assigned to this broker, including those without a role yet,
+    /// and those whose deletion failed before. Blocking.
     pub(crate) fn remove_stray_logs(&self, state: &ClusterState) {
         if self.is_offline() {
             return;
@@ -100,15 +108,19 @@ pub(super) fn delete_old_segments(log: &LogHandle, now_ms: i64, high_watermark: 
     }
 }
 
-/// Deletes the logs that are not assigned to this broker. It was offline when the controller removed the replica, or the deletion failed.
+/// Deletes the logs that are not assigned to this broker. It was offline when the controller
+/// removed the replica, or the deletion failed.
 fn remove_stray_logs(logs: &LogManager, state: &ClusterState, node_id: i32) {
-    unassigned_logs(logs, state, node_id).iter().for_each(|log| delete(logs, log.topic_partition()));
+    unassigned_logs(logs, state, node_id)
+        .iter()
+        .for_each(|log| delete(logs, log.topic_partition()));
 }
 
 /// Like [`remove_stray_logs`], for a broker that starts.
 ///
-/// It deletes only logs that the cluster state knows: of a topic that is being deleted, or of a replica that was moved away. The log of an
-/// unknown topic is renamed, because the cluster state may have lost the topic (Kafka: `LogManager.loadLog`).
+/// It deletes only logs that the cluster state knows: of a topic that is being deleted, or of a
+/// replica that was moved away. The log of an unknown topic is renamed, because the cluster state
+/// may have lost the topic (Kafka: `LogManager.loadLog`).
 pub(crate) fn rename_stray_logs(logs: &LogManager, state: &ClusterState, node_id: i32) {
     for log in unassigned_logs(logs, state, node_id) {
         let name = log.topic_partition();
@@ -120,7 +132,8 @@ pub(crate) fn rename_stray_logs(logs: &LogManager, state: &ClusterState, node_id
         }
         match logs.rename_stray_log(name) {
             Ok(dir) => {
-                tracing::warn!(partition = %name, ?dir, "the cluster state does not know the topic of this log: the log is renamed and kept");
+                tracing::warn!(partition = %name, ?dir, "the cluster state does not know the topic of this log: the log is renamed \
+                    and kept");
             }
             Err(error) => {
                 tracing::error!(partition = %name, %error, "the log of an unknown topic cannot be renamed");

@@ -1,4 +1,5 @@
-//! What a broker reports about its logs, so that the controller elects no replica that has lost records (KIP-966).
+//! What a broker reports about its logs, so that the controller elects no replica that has lost
+//! records (KIP-966).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +15,12 @@ const MAX_NAMED_PARTITIONS: usize = 10;
 
 /// The logs of a broker that have lost nothing. By default, there are none.
 ///
-/// The claim is relative to a broker epoch. So it does not hold for a directory from a backup, nor for one that had lost records before
-/// its last clean shutdown without the controller noticing.
+/// The claim is relative to a broker epoch. So it does not hold for a directory from a backup, nor
+/// for one that had lost records before its last clean shutdown without the controller noticing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct IntactLogs {
-    /// The broker epoch since which all logs are open. `None` for the first registration after they were opened.
+    /// The broker epoch since which all logs are open. `None` for the first registration after they
+    /// were opened.
     pub(crate) open_since: Option<i64>,
     /// The broker epoch of the last clean shutdown.
     pub(crate) clean_shutdown_epoch: Option<i64>,
@@ -30,7 +32,8 @@ impl IntactLogs {
     /// Whether the log has all records that it had in `broker_epoch`.
     pub(crate) fn contains(&self, partition: (Uuid, i32), broker_epoch: i64) -> bool {
         self.open_since.is_some_and(|since| since <= broker_epoch)
-            || (self.clean_shutdown_epoch == Some(broker_epoch) && self.unchanged.contains(&partition))
+            || (self.clean_shutdown_epoch == Some(broker_epoch)
+                && self.unchanged.contains(&partition))
     }
 }
 
@@ -57,18 +60,21 @@ pub(crate) struct LeaderlessLog {
 }
 
 impl ReplicaManager {
-    /// The logs that were opened as the last clean shutdown left them. Warns of lost logs. Call it at the start. Blocking.
+    /// The logs that were opened as the last clean shutdown left them. Warns of lost logs. Call it
+    /// at the start. Blocking.
     pub(crate) fn find_intact_logs(&self, state: &ClusterState) -> IntactLogs {
         let mut unchanged = BTreeSet::new();
         let mut missing = Vec::new();
         let mut new_or_missing = Vec::new();
 
         for (name, topic) in &state.topics {
-            let own =
-                (0..).zip(&topic.partitions).filter(|(_, state)| state.replicas.contains(&self.node_id));
+            let own = (0..)
+                .zip(&topic.partitions)
+                .filter(|(_, state)| state.replicas.contains(&self.node_id));
             for (number, partition) in own {
                 let name = TopicPartition::new(name.as_str(), number);
-                // Any other replica may have been assigned while this broker was down. If not, the partition does not depend on it.
+                // Any other replica may have been assigned while this broker was down. If not, the
+                // partition does not depend on it.
                 let had_all_records = [&partition.isr, &partition.elr, &partition.last_known_elr]
                     .iter()
                     .any(|replicas| replicas.contains(&self.node_id));
@@ -95,7 +101,11 @@ impl ReplicaManager {
             missing.truncate(MAX_NAMED_PARTITIONS);
             tracing::warn!(%dir, count, first = missing.join(" "), "logs are missing: their records are lost unless another replica has them");
         }
-        IntactLogs { open_since: None, clean_shutdown_epoch: self.logs.clean_shutdown_epoch(), unchanged }
+        IntactLogs {
+            open_since: None,
+            clean_shutdown_epoch: self.logs.clean_shutdown_epoch(),
+            unchanged,
+        }
     }
 
     /// Blocking.
@@ -121,8 +131,8 @@ impl ReplicaManager {
         described.collect()
     }
 
-    /// Truncates a damaged log before it follows its first leader, so that it fetches the missing records. It would otherwise join the ISR
-    /// without them. Blocking.
+    /// Truncates a damaged log before it follows its first leader, so that it fetches the missing
+    /// records. It would otherwise join the ISR without them. Blocking.
     pub(super) fn repair_damage(&self, partition: &Partition, next: &PartitionRegistration) {
         if next.leader == NO_LEADER {
             return;
@@ -133,7 +143,10 @@ impl ReplicaManager {
         };
         let LogIntegrity::Damaged { from_offset } = integrity else { return };
         if !next.isr.contains(&self.node_id) {
-            if partition.truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms()).is_err() {
+            if partition
+                .truncate_to(partition.leader_epoch(), from_offset, self.clock.now_ms())
+                .is_err()
+            {
                 // The log reports a failure of the disk itself, and its directory goes offline.
                 return;
             }
@@ -149,8 +162,8 @@ impl ReplicaManager {
     /// Closes all logs, so that the next start finds them intact. Blocking.
     pub(crate) fn close_logs(&self) -> Result<(), StorageError> {
         self.checkpoint_high_watermarks();
-        // Do not save the broker epoch if the directory is offline. The recovery of a failed directory may have truncated logs in this
-        // broker epoch.
+        // Do not save the broker epoch if the directory is offline. The recovery of a failed
+        // directory may have truncated logs in this broker epoch.
         self.logs.shutdown_in_epoch((!self.is_offline()).then(|| self.broker_epoch()))
     }
 }

@@ -33,13 +33,14 @@ use crate::tasks::Clock;
 
 use disk_write_monitor::DiskWriteMonitor;
 pub(crate) use leader_and_isr::{
-    EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition,
-    StopReplicaTopic,
+    EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica,
+    StopReplicaPartition, StopReplicaTopic,
 };
 pub(crate) use log_dir::rename_stray_logs;
 pub(crate) use log_reports::{IntactLogs, LeaderlessLog, LeaderlessLogs};
 pub(crate) use partition::{
-    AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, PartitionView, error_code,
+    AppendRejection, Appended, LeaderAppend, Partition, PartitionProgress, PartitionView,
+    error_code,
 };
 pub(crate) use purgatory::{Waiter, WaiterRegistration, Watchers};
 use replica::ReplicationState;
@@ -49,7 +50,8 @@ use replication_quota::ReplicationQuota;
 
 /// The partitions of this broker (Kafka: `ReplicaManager`).
 ///
-/// The map of partitions is copied and replaced when partitions are added or removed, which is rare. So lookups take no lock.
+/// The map of partitions is copied and replaced when partitions are added or removed, which is
+/// rare. So lookups take no lock.
 #[derive(Debug)]
 pub(crate) struct ReplicaManager {
     node_id: i32,
@@ -73,9 +75,11 @@ pub(crate) struct ReplicaManager {
     high_watermarks: Mutex<BTreeMap<TopicPartition, i64>>,
     queues: ReplicationQueues,
     inbox: Mutex<Option<ReplicationInbox>>,
-    /// For each topic with a coordinator: notified when this broker becomes leader or follower of a partition.
+    /// For each topic with a coordinator: notified when this broker becomes leader or follower of a
+    /// partition.
     role_watches: Mutex<BTreeMap<String, Arc<Notify>>>,
-    /// Whether the log directory has failed, so that all partitions are offline. Changes under `topics_lock`.
+    /// Whether the log directory has failed, so that all partitions are offline. Changes under
+    /// `topics_lock`.
     offline: AtomicBool,
     /// Notified when the log directory fails.
     log_dir_failure: Arc<Notify>,
@@ -203,8 +207,13 @@ impl ReplicaManager {
     /// Returns a partition that this broker serves.
     ///
     /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION if this broker has no replica, KAFKA_STORAGE_ERROR if the log cannot be used.
-    pub(crate) fn partition(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
+    /// UNKNOWN_TOPIC_OR_PARTITION if this broker has no replica, KAFKA_STORAGE_ERROR if the log
+    /// cannot be used.
+    pub(crate) fn partition(
+        &self,
+        topic: &str,
+        partition: i32,
+    ) -> Result<Arc<Partition>, ErrorCode> {
         match self.topics.load().get(topic).and_then(|topic| topic.partitions.get(&partition)) {
             Some(HostedPartition::Online(partition)) => Ok(partition.clone()),
             Some(HostedPartition::Offline) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -212,10 +221,12 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns a partition of the topic with this id. The name may belong to a newer topic since the caller looked it up.
+    /// Returns a partition of the topic with this id. The name may belong to a newer topic since
+    /// the caller looked it up.
     ///
     /// # Errors
-    /// Like [`partition`](Self::partition), and UNKNOWN_TOPIC_ID if the partition belongs to another topic with this name.
+    /// Like [`partition`](Self::partition), and UNKNOWN_TOPIC_ID if the partition belongs to
+    /// another topic with this name.
     pub(crate) fn partition_of(
         &self,
         topic: &str,
@@ -232,11 +243,20 @@ impl ReplicaManager {
             HostedPartition::Online(partition) => Some(partition.clone()),
             HostedPartition::Offline => None,
         };
-        self.topics.load().values().flat_map(|topic| topic.partitions.values()).filter_map(online).collect()
+        self.topics
+            .load()
+            .values()
+            .flat_map(|topic| topic.partitions.values())
+            .filter_map(online)
+            .collect()
     }
 
-    /// The partitions of a topic that this broker leads, by number. Each has the leader epoch in which this broker became its leader.
-    pub(crate) fn led_partitions(&self, topic: &str) -> impl Iterator<Item = (i32, (Arc<Partition>, i32))> {
+    /// The partitions of a topic that this broker leads, by number. Each has the leader epoch in
+    /// which this broker became its leader.
+    pub(crate) fn led_partitions(
+        &self,
+        topic: &str,
+    ) -> impl Iterator<Item = (i32, (Arc<Partition>, i32))> {
         let hosted = self.topics.load().get(topic).cloned();
         let partitions = hosted.map(|hosted| hosted.partitions.clone()).unwrap_or_default();
         partitions.into_iter().filter_map(|(number, hosted)| match hosted {
@@ -248,8 +268,8 @@ impl ReplicaManager {
         })
     }
 
-    /// Returns a notification for role changes in a topic, whether or not it has partitions here. For one waiter; a change before the wait
-    /// is kept.
+    /// Returns a notification for role changes in a topic, whether or not it has partitions here.
+    /// For one waiter; a change before the wait is kept.
     pub(crate) fn watch_roles(&self, topic: &str) -> Arc<Notify> {
         Arc::clone(self.role_watches.lock().entry(topic.to_owned()).or_default())
     }
@@ -260,7 +280,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Makes this broker leader or follower of partitions, as LeaderAndIsr says, and creates missing logs. Blocking.
+    /// Makes this broker leader or follower of partitions, as LeaderAndIsr says, and creates
+    /// missing logs. Blocking.
     ///
     /// Ignores a partition whose leader epoch is not newer. All changes become visible at once.
     pub(crate) fn become_leader_or_follower(&self, topics: &[LeaderAndIsrTopic]) {
@@ -275,7 +296,8 @@ impl ReplicaManager {
                 Some(hosted) if hosted.id == topic.id => HostedTopic::clone(hosted),
                 replaced => {
                     // Fetch sessions may wait for changes of the old topic with this name.
-                    let replaced = replaced.iter().flat_map(|replaced| replaced.partitions.values());
+                    let replaced =
+                        replaced.iter().flat_map(|replaced| replaced.partitions.values());
                     replaced.for_each(HostedPartition::stop);
                     HostedTopic { id: topic.id, partitions: BTreeMap::new() }
                 }
@@ -284,7 +306,8 @@ impl ReplicaManager {
         }
         self.topics.store(Arc::new(next));
         for LeaderAndIsrTopic { name, .. } in to_change() {
-            // If the settings changed in the meantime, that change missed the new partitions, so apply it now.
+            // If the settings changed in the meantime, that change missed the new partitions, so
+            // apply it now.
             if configs.log_config(&self.log_defaults, self.node_id, name) != self.log_config(name) {
                 self.topic_configs_changed(name);
             }
@@ -292,8 +315,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Opens or creates the logs of all partitions that are not served yet. They are opened in one call, because a single sync takes longer
-    /// than creating many logs.
+    /// Opens or creates the logs of all partitions that are not served yet. They are opened in one
+    /// call, because a single sync takes longer than creating many logs.
     fn open_logs(&self, topics: &[LeaderAndIsrTopic], served: &HostedTopics) -> OpenedLogs {
         if self.is_offline() {
             return OpenedLogs::new();
@@ -309,7 +332,10 @@ impl ReplicaManager {
                 }
                 let topic_partition = TopicPartition::new(&*topic.name, *number);
                 self.forget_high_watermarks(&topic_partition);
-                wanted.insert(topic_partition, NewLog { topic_id: Some(topic.id), config: config.clone() });
+                wanted.insert(
+                    topic_partition,
+                    NewLog { topic_id: Some(topic.id), config: config.clone() },
+                );
             }
         }
         self.logs.get_or_create_all(wanted, self.clock.now_ms())
@@ -336,8 +362,10 @@ impl ReplicaManager {
             let partition = match log {
                 Ok(log) => {
                     let end = log.reader().log_end_offset();
-                    let known = self.high_watermarks.lock().get(&topic_partition).copied().unwrap_or(0);
-                    // Records below the log's start offset were deleted, so they were below the high watermark.
+                    let known =
+                        self.high_watermarks.lock().get(&topic_partition).copied().unwrap_or(0);
+                    // Records below the log's start offset were deleted, so they were below the
+                    // high watermark.
                     let known = known.max(log.reader().log_start_offset());
                     let own = ReplicationState::new(self.node_id, self.lag_time_max, end, known);
                     let (queues, disk_writes) = (self.queues.clone(), self.disk_writes.clone());
@@ -357,7 +385,8 @@ impl ReplicaManager {
         hosted
     }
 
-    /// Removes the checkpointed high watermark of a deleted log. After a crash, a new log with the same name would start with it.
+    /// Removes the checkpointed high watermark of a deleted log. After a crash, a new log with the
+    /// same name would start with it.
     fn forget_high_watermarks(&self, new: &TopicPartition) {
         let mut written = self.high_watermarks.lock();
         if !written.contains_key(new) || self.logs.get(new).is_some() {
@@ -369,18 +398,26 @@ impl ReplicaManager {
         }
     }
 
-    /// Stops serving replicas, and deletes their logs if the request says so (StopReplica). Blocking.
+    /// Stops serving replicas, and deletes their logs if the request says so (StopReplica).
+    /// Blocking.
     pub(crate) fn stop_replicas(&self, request: &StopReplica) {
-        // In a controlled shutdown, this request can arrive before the last checkpoint, which sees only the partitions that are served.
-        if request.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.delete) {
+        // In a controlled shutdown, this request can arrive before the last checkpoint, which sees
+        // only the partitions that are served.
+        if request
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .any(|partition| !partition.delete)
+        {
             self.checkpoint_high_watermarks();
         }
         self.remove_partitions(&request.topics).iter().for_each(HostedPartition::stop);
         for topic in &request.topics {
             self.notify_role_watch(&topic.name);
         }
-        // Delete the log also if the replica was stopped before, or if the log directory has failed: that frees space on a full disk. What
-        // cannot be deleted now is deleted as a stray log when the directory is back.
+        // Delete the log also if the replica was stopped before, or if the log directory has
+        // failed: that frees space on a full disk. What cannot be deleted now is deleted as a stray
+        // log when the directory is back.
         let deleted = request.topics.iter().flat_map(|topic| {
             let deleted = topic.partitions.iter().filter(|partition| partition.delete);
             deleted.map(|partition| TopicPartition::new(&*topic.name, partition.partition))
@@ -451,7 +488,9 @@ impl ReplicaManager {
         current.retain(|name, _| self.logs.get(name).is_some());
         let partitions = self.partitions();
         current.extend(
-            partitions.iter().map(|partition| (partition.name().clone(), partition.high_watermark())),
+            partitions
+                .iter()
+                .map(|partition| (partition.name().clone(), partition.high_watermark())),
         );
         if *written == current {
             return;

@@ -1,7 +1,8 @@
 //! Requests that wait for a change of a partition (Kafka: `DelayedOperationPurgatory`).
 //!
-//! A request, or a fetch session, registers its [`Waiter`] with each partition that it waits for. Then it reads the partitions, and sleeps
-//! until one of them changes or until its timeout. There is no polling, and unchanged partitions are not read.
+//! A request, or a fetch session, registers its [`Waiter`] with each partition that it waits for.
+//! Then it reads the partitions, and sleeps until one of them changes or until its timeout. There
+//! is no polling, and unchanged partitions are not read.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -9,7 +10,8 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// A request or fetch session that waits for partitions. It does not miss changes that happen before it sleeps.
+/// A request or fetch session that waits for partitions. It does not miss changes that happen
+/// before it sleeps.
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
     notify: Notify,
@@ -29,7 +31,8 @@ struct WatchEntry {
 }
 
 impl Waiter {
-    /// Waits until a partition has changed since the last call. Returns the indexes from the registration. Cancel safe.
+    /// Waits until a partition has changed since the last call. Returns the indexes from the
+    /// registration. Cancel safe.
     pub(crate) async fn wait_for_changes(&self) -> Vec<usize> {
         loop {
             let changed_entries = self.take_changed();
@@ -40,17 +43,19 @@ impl Waiter {
         }
     }
 
-    /// Returns the indexes of the partitions that have changed since the last call, without waiting.
+    /// Returns the indexes of the partitions that have changed since the last call, without
+    /// waiting.
     pub(crate) fn take_changed(&self) -> Vec<usize> {
         let changed_entries = std::mem::take(&mut *self.changed_entries.lock());
         let entries = changed_entries.iter().filter_map(Weak::upgrade);
-        // Put the entries back before the caller reads the partitions, so that later changes are reported again.
+        // Put the entries back before the caller reads the partitions, so that later changes are
+        // reported again.
         entries.inspect(Watchers::add).map(|entry| entry.index).collect()
     }
 }
 
-/// The waiters of one partition (Kafka: `Watchers`). A wake-up removes an entry until its waiter takes the change. So unused fetch sessions
-/// do not slow down appends.
+/// The waiters of one partition (Kafka: `Watchers`). A wake-up removes an entry until its waiter
+/// takes the change. So unused fetch sessions do not slow down appends.
 #[derive(Debug, Default)]
 pub(crate) struct Watchers {
     entries: Mutex<Vec<Arc<WatchEntry>>>,
@@ -59,7 +64,11 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    pub(crate) fn register(self: &Arc<Self>, waiter: &Arc<Waiter>, index: usize) -> WaiterRegistration {
+    pub(crate) fn register(
+        self: &Arc<Self>,
+        waiter: &Arc<Waiter>,
+        index: usize,
+    ) -> WaiterRegistration {
         let (waiter, list) = (waiter.clone(), self.clone());
         let entry = Arc::new(WatchEntry { waiter, index, list, is_listed: AtomicBool::new(false) });
         Self::add(&entry);
@@ -70,7 +79,8 @@ impl Watchers {
         let mut entries = entry.list.entries.lock();
         entries.push(entry.clone());
         entry.is_listed.store(true, Ordering::Relaxed);
-        // SeqCst, before the caller reads the partition: either this read finds a concurrent append, or the append finds this entry.
+        // SeqCst, before the caller reads the partition: either this read finds a concurrent
+        // append, or the append finds this entry.
         entry.list.count.store(entries.len(), Ordering::SeqCst);
     }
 

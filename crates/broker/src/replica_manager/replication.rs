@@ -1,6 +1,8 @@
-//! The tasks that replicate: one for each leader that this broker fetches from, and one that sends AlterPartition to the controller.
+//! The tasks that replicate: one for each leader that this broker fetches from, and one that sends
+//! AlterPartition to the controller.
 //!
-//! They only move messages. The state machines of [`crate::replica_manager::replica`] decide what to request, and what a response means.
+//! They only move messages. The state machines of [`crate::replica_manager::replica`] decide what
+//! to request, and what a response means.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,12 +22,13 @@ use super::{Partition, ReplicaManager, error_code};
 use crate::metadata_cache::MetadataCache;
 use crate::network::{BrokerConnector, InterBrokerConnection, ResponseTimeout};
 use crate::replica_manager::replica::{
-    AlterPartitionResult, FetcherConfig, FetcherRequest, FollowedPartition, FollowerAppend, FollowerLogs,
-    LogEnd, ReplicaFetcher,
+    AlterPartitionResult, FetcherConfig, FetcherRequest, FollowedPartition, FollowerAppend,
+    FollowerLogs, LogEnd, ReplicaFetcher,
 };
 use crate::tasks::{TaskGate, blocking};
 
-/// Pause after a failed request to the controller, and longest sleep of a fetcher without partitions.
+/// Pause after a failed request to the controller, and longest sleep of a fetcher without
+/// partitions.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Interval of the check for a new controller while an AlterPartition waits for its response.
 const CONTROLLER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -54,8 +57,11 @@ impl Replication {
     /// Starts the tasks. Call it once for each [`ReplicaManager`]: later calls find no work.
     pub(crate) fn start(deps: ReplicationDeps) -> Self {
         let inbox = deps.replica_manager.take_inbox().unwrap_or_else(|| ReplicationQueues::new().1);
-        let fetchers =
-            ReplicaFetcherManager { deps: deps.clone(), tasks: BTreeMap::new(), leaders: HashMap::new() };
+        let fetchers = ReplicaFetcherManager {
+            deps: deps.clone(),
+            tasks: BTreeMap::new(),
+            leaders: HashMap::new(),
+        };
         let gate = deps.gate.clone();
         let fetch = gate.spawn(fetchers.run(inbox.fetch));
         let isr = gate.spawn(AlterPartitionManager { deps, controller: None }.run(inbox.isr));
@@ -71,7 +77,8 @@ impl Drop for Replication {
     }
 }
 
-/// Starts one fetcher task for each leader, and passes it the partitions to follow (Kafka: `ReplicaFetcherManager`).
+/// Starts one fetcher task for each leader, and passes it the partitions to follow (Kafka:
+/// `ReplicaFetcherManager`).
 struct ReplicaFetcherManager {
     deps: ReplicationDeps,
     tasks: BTreeMap<i32, FetcherHandle>,
@@ -110,7 +117,8 @@ impl ReplicaFetcherManager {
         let deps = &self.deps;
         let handle = self.tasks.entry(leader).or_insert_with(|| {
             let (commands, inbox) = unbounded_channel();
-            let task = deps.gate.spawn(FetcherTask::new(leader, deps.clone()).run(inbox)).abort_handle();
+            let task =
+                deps.gate.spawn(FetcherTask::new(leader, deps.clone()).run(inbox)).abort_handle();
             FetcherHandle { commands, partitions: 0, task }
         });
         if self.leaders.insert(partition.name.clone(), leader).is_none() {
@@ -233,7 +241,8 @@ impl FetcherTask {
             || response.responses.iter().any(|topic| {
                 let Some(name) = self.fetcher.topic_name(topic.topic_id) else { return false };
                 topic.partitions.iter().any(|data| {
-                    let partition = manager.partition_of(name, topic.topic_id, data.partition_index);
+                    let partition =
+                        manager.partition_of(name, topic.topic_id, data.partition_index);
                     // A truncation reads the producers' state from the log again.
                     data.diverging_epoch.end_offset >= 0
                         || partition.is_ok_and(|partition| {
@@ -284,11 +293,16 @@ async fn await_response(
     exchange: impl Future<Output = std::io::Result<FetcherResponse>>,
 ) -> Option<FetcherResponse> {
     let Some(result) = response_timeout.wait_for(exchange).await else {
-        tracing::debug!(leader, "no response from the leader in time: connecting and fetching again");
+        tracing::debug!(
+            leader,
+            "no response from the leader in time: connecting and fetching again"
+        );
         return None;
     };
     result
-        .inspect_err(|error| tracing::debug!(leader, %error, "cannot fetch from the leader: trying again"))
+        .inspect_err(
+            |error| tracing::debug!(leader, %error, "cannot fetch from the leader: trying again"),
+        )
         .ok()
 }
 
@@ -306,7 +320,8 @@ async fn connect<'a>(
                 snapshot.broker(broker).and_then(|broker| broker.endpoint(&deps.listener)).cloned()
             };
             let Some(endpoint) = endpoint else {
-                let reason = format!("no endpoint known for broker {broker} on listener {}", deps.listener);
+                let reason =
+                    format!("no endpoint known for broker {broker} on listener {}", deps.listener);
                 return Err(std::io::Error::new(std::io::ErrorKind::NotFound, reason));
             };
             deps.connector.connect(broker, &endpoint.host, endpoint.port).await?
@@ -333,7 +348,9 @@ impl AlterPartitionManager {
             if changes.is_empty() {
                 continue;
             }
-            let response = match response_timeout.wait_for(self.send_until_controller_changes(&changes)).await
+            let response = match response_timeout
+                .wait_for(self.send_until_controller_changes(&changes))
+                .await
             {
                 Some(Ok(response)) => response,
                 Some(Err(error)) => {
@@ -354,12 +371,13 @@ impl AlterPartitionManager {
 
     fn is_pending(&self, change: &AlterPartitionItem) -> bool {
         let name = &change.partition;
-        let partition = self.deps.replica_manager.partition_of(&name.topic, change.topic_id, name.partition);
+        let partition =
+            self.deps.replica_manager.partition_of(&name.topic, change.topic_id, name.partition);
         partition.is_ok_and(|partition| partition.is_pending(&change.request))
     }
 
-    /// Sends AlterPartition. Stops waiting when another broker becomes controller: the old one may be dead, and until a response comes, no
-    /// partition of this broker can change its ISR.
+    /// Sends AlterPartition. Stops waiting when another broker becomes controller: the old one may
+    /// be dead, and until a response comes, no partition of this broker can change its ISR.
     async fn send_until_controller_changes(
         &mut self,
         changes: &[AlterPartitionItem],
@@ -382,12 +400,18 @@ impl AlterPartitionManager {
         }
     }
 
-    async fn ask(&mut self, changes: &[AlterPartitionItem]) -> std::io::Result<AlterPartitionResponse> {
+    async fn ask(
+        &mut self,
+        changes: &[AlterPartitionItem],
+    ) -> std::io::Result<AlterPartitionResponse> {
         let Some(id) = self.deps.metadata_cache.load().controller_id() else {
             return Ok(failed(ErrorCode::NOT_CONTROLLER));
         };
-        let mut connection =
-            self.controller.take().filter(|(known, _)| *known == id).map(|(_, connection)| connection);
+        let mut connection = self
+            .controller
+            .take()
+            .filter(|(known, _)| *known == id)
+            .map(|(_, connection)| connection);
         let request = self.request(changes);
         let response =
             connect(&mut connection, &self.deps, id).await?.call(ALTER_PARTITION_VERSION, &request);
@@ -413,27 +437,44 @@ impl AlterPartitionManager {
                 ..Default::default()
             });
         }
-        let topics =
-            topics.into_iter().map(|(topic_id, partitions)| TopicData { topic_id, partitions }).collect();
+        let topics = topics
+            .into_iter()
+            .map(|(topic_id, partitions)| TopicData { topic_id, partitions })
+            .collect();
         let manager = &self.deps.replica_manager;
-        AlterPartitionRequest { broker_id: manager.node_id, broker_epoch: manager.broker_epoch(), topics }
+        AlterPartitionRequest {
+            broker_id: manager.node_id,
+            broker_epoch: manager.broker_epoch(),
+            topics,
+        }
     }
 
     /// Passes the results to the partitions. Returns whether a change must be sent again.
-    fn answered(&self, changes: Vec<AlterPartitionItem>, response: &AlterPartitionResponse) -> bool {
+    fn answered(
+        &self,
+        changes: Vec<AlterPartitionItem>,
+        response: &AlterPartitionResponse,
+    ) -> bool {
         let now = self.deps.replica_manager.now();
         let mut retry = false;
         let mut responses = HashMap::new();
         for topic in &response.topics {
-            responses.extend(topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)));
+            responses.extend(
+                topic.partitions.iter().map(|it| ((topic.topic_id, it.partition_index), it)),
+            );
         }
         for change in changes {
             let name = &change.partition;
-            let partition =
-                self.deps.replica_manager.partition_of(&name.topic, change.topic_id, name.partition);
+            let partition = self.deps.replica_manager.partition_of(
+                &name.topic,
+                change.topic_id,
+                name.partition,
+            );
             let Ok(partition) = partition else { continue };
             let result = match responses.get(&(change.topic_id, name.partition)) {
-                _ if !response.error_code.is_ok() => AlterPartitionResult::Failed(response.error_code),
+                _ if !response.error_code.is_ok() => {
+                    AlterPartitionResult::Failed(response.error_code)
+                }
                 None => AlterPartitionResult::Failed(ErrorCode::UNKNOWN_SERVER_ERROR),
                 Some(response) if response.error_code.is_ok() => AlterPartitionResult::Altered {
                     leader_epoch: response.leader_epoch,
@@ -464,8 +505,8 @@ impl LocalLogs<'_> {
         self.0.partition_of(&name.topic, followed.topic_id, name.partition)
     }
 
-    /// Truncates a log, then its entries in the checkpoint files. Otherwise the files could mark offsets as deleted or compacted that new
-    /// records use now.
+    /// Truncates a log, then its entries in the checkpoint files. Otherwise the files could mark
+    /// offsets as deleted or compacted that new records use now.
     fn cut(
         &self,
         followed: &FollowedPartition,
@@ -474,7 +515,10 @@ impl LocalLogs<'_> {
         let partition = self.partition(followed)?;
         let before = partition.log().log().lock().checkpointed_offsets();
         cut(&partition)?;
-        self.0.logs.checkpoint_truncation(partition.log(), before).map_err(|error| error_code(&error))
+        self.0
+            .logs
+            .checkpoint_truncation(partition.log(), before)
+            .map_err(|error| error_code(&error))
     }
 }
 
@@ -483,7 +527,11 @@ impl FollowerLogs for LocalLogs<'_> {
         Ok(self.partition(followed)?.log_end())
     }
 
-    fn append(&mut self, followed: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode> {
+    fn append(
+        &mut self,
+        followed: &FollowedPartition,
+        append: FollowerAppend,
+    ) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
         let partition = self.partition(followed)?;
         let is_behind = partition.reader().log_end_offset() < append.high_watermark;
@@ -497,7 +545,11 @@ impl FollowerLogs for LocalLogs<'_> {
         self.0.follower_quota.available(&followed.name, || self.0.now()) == Some(0)
     }
 
-    fn truncate(&mut self, followed: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {
+    fn truncate(
+        &mut self,
+        followed: &FollowedPartition,
+        end: &EpochEndOffset,
+    ) -> Result<(), ErrorCode> {
         let now_ms = self.0.clock.now_ms();
         self.cut(followed, |partition| partition.truncate(followed.leader_epoch, end, now_ms))
     }

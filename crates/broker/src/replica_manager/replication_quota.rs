@@ -1,6 +1,7 @@
 //! [`ReplicationQuota`]: limits the rate at which replicas catch up (KIP-73). Kafka: `ReplicationQuotaManager`.
 //!
-//! In-sync replicas are never throttled. Unlike in Kafka, their traffic does not count either, so it cannot starve a reassignment.
+//! In-sync replicas are never throttled. Unlike in Kafka, their traffic does not count either, so
+//! it cannot starve a reassignment.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use parking_lot::Mutex;
 
 use crate::configs::{SharedConfigs, ThrottledReplicas};
 
-/// The quota of a broker in one role: for all replicas that it sends to, or for all that it fetches.
+/// The quota of a broker in one role: for all replicas that it sends to, or for all that it
+/// fetches.
 #[derive(Debug)]
 pub(crate) struct ReplicationQuota {
     node_id: i32,
@@ -21,7 +23,8 @@ pub(crate) struct ReplicationQuota {
     bucket: Mutex<ByteBucket>,
 }
 
-/// The throttled replicas by topic, at one version of the settings. A list can have thousands of entries.
+/// The throttled replicas by topic, at one version of the settings. A list can have thousands of
+/// entries.
 #[derive(Debug, Default)]
 struct ParsedLists {
     version: u64,
@@ -57,7 +60,8 @@ impl ReplicationQuota {
         }
     }
 
-    /// Returns the bytes that can be replicated now. `None` if the partition is not throttled on this broker.
+    /// Returns the bytes that can be replicated now. `None` if the partition is not throttled on
+    /// this broker.
     pub(crate) fn available(
         &self,
         partition: &TopicPartition,
@@ -74,16 +78,21 @@ impl ReplicationQuota {
 
     fn is_listed(&self, partition: &TopicPartition) -> bool {
         let snapshot = self.configs.load();
-        let Some(list) = snapshot.topic_settings(&partition.topic).get(&self.replicas_setting) else {
+        let Some(list) = snapshot.topic_settings(&partition.topic).get(&self.replicas_setting)
+        else {
             return false;
         };
         let mut lists = self.lists.lock();
         if lists.version != snapshot.version {
             *lists = ParsedLists { version: snapshot.version, by_topic: BTreeMap::new() };
         }
-        let replicas =
-            lists.by_topic.entry(partition.topic.clone()).or_insert_with(|| ThrottledReplicas::parse(list));
-        replicas.as_ref().is_some_and(|replicas| replicas.contains(partition.partition, self.node_id))
+        let replicas = lists
+            .by_topic
+            .entry(partition.topic.clone())
+            .or_insert_with(|| ThrottledReplicas::parse(list));
+        replicas
+            .as_ref()
+            .is_some_and(|replicas| replicas.contains(partition.partition, self.node_id))
     }
 }
 

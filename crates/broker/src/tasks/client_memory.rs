@@ -1,10 +1,12 @@
 //! [`ClientMemory`]: limits the memory that clients' requests, or the records in fetch responses, use on a broker.
 //!
-//! A request reserves all of its memory at once, or waits without holding any. Otherwise two requests that each hold a half could wait for
-//! each other forever. If the client of a request makes no progress, its connection is closed as soon as other requests have waited for
+//! A request reserves all of its memory at once, or waits without holding any. Otherwise two
+//! requests that each hold a half could wait for each other forever. If the client of a request
+//! makes no progress, its connection is closed as soon as other requests have waited for
 //! [`RESERVATION_GRACE_PERIOD`].
 //!
-//! A part of the memory is reserved for small requests. Otherwise a few clients could start large requests, stop, and block all others.
+//! A part of the memory is reserved for small requests. Otherwise a few clients could start large
+//! requests, stop, and block all others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,12 +14,14 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// How long a request waits for memory before the broker closes connections that use memory and make no progress.
+/// How long a request waits for memory before the broker closes connections that use memory and
+/// make no progress.
 pub(crate) const RESERVATION_GRACE_PERIOD: Duration = Duration::from_secs(1);
-/// After the grace period, a client that holds memory is disconnected if it transfers nothing for this long. That is longer than a good
-/// network needs to retransmit a packet.
+/// After the grace period, a client that holds memory is disconnected if it transfers nothing for
+/// this long. That is longer than a good network needs to retransmit a packet.
 pub(crate) const STALL_TIMEOUT: Duration = Duration::from_millis(250);
-/// Minimum average transfer rate, in bytes per second, of a client that uses memory, after [`RESERVATION_GRACE_PERIOD`].
+/// Minimum average transfer rate, in bytes per second, of a client that uses memory, after
+/// [`RESERVATION_GRACE_PERIOD`].
 const MIN_CLIENT_RATE: usize = 8 << 20;
 /// A quarter of the memory is reserved for small requests.
 const SMALL_REQUESTS_SHARE: usize = 4;
@@ -68,7 +72,8 @@ impl ClientMemory {
         })
     }
 
-    /// Waits for `bytes` of memory. A request that is larger than the part for large requests gets all of that part.
+    /// Waits for `bytes` of memory. A request that is larger than the part for large requests gets
+    /// all of that part.
     pub(crate) async fn reserve(self: &Arc<Self>, bytes: usize) -> MemoryReservation {
         if let Some(reservation) = self.try_reserve(bytes) {
             return reservation;
@@ -92,12 +97,15 @@ impl ClientMemory {
         let of_small = (bytes <= self.small_limit).then(|| self.small.try_take(bytes)).flatten();
         match of_small {
             Some(permit) => Some(self.reservation(bytes, true, Some(permit))),
-            None => self.large.try_take(bytes).map(|permit| self.reservation(bytes, false, Some(permit))),
+            None => self
+                .large
+                .try_take(bytes)
+                .map(|permit| self.reservation(bytes, false, Some(permit))),
         }
     }
 
-    /// Reserves as much of `wanted` as is free, without waiting. It uses the memory for large requests, and falls back to the memory for
-    /// small requests if too little is left.
+    /// Reserves as much of `wanted` as is free, without waiting. It uses the memory for large
+    /// requests, and falls back to the memory for small requests if too little is left.
     pub(crate) fn reserve_free(self: &Arc<Self>, wanted: usize) -> MemoryReservation {
         let modest = wanted.min(self.small_limit);
         let is_small = self.large.free.available_permits() < modest;
@@ -165,14 +173,18 @@ impl MemoryReservation {
         }
     }
 
-    /// Completes when other requests have waited too long for this memory, and its client was too slow: it has read or sent nothing since
-    /// `progress`, or too little in total.
+    /// Completes when other requests have waited too long for this memory, and its client was too
+    /// slow: it has read or sent nothing since `progress`, or too little in total.
     pub(crate) async fn wait_until_overdue(&self, progress: Instant) {
-        let needed = Duration::from_millis((self.bytes as u64).saturating_mul(1000) / MIN_CLIENT_RATE as u64);
-        sleep_until((progress + STALL_TIMEOUT).min(self.since + RESERVATION_GRACE_PERIOD + needed)).await;
+        let needed = Duration::from_millis(
+            (self.bytes as u64).saturating_mul(1000) / MIN_CLIENT_RATE as u64,
+        );
+        sleep_until((progress + STALL_TIMEOUT).min(self.since + RESERVATION_GRACE_PERIOD + needed))
+            .await;
         let mut long_waits = self.memory.long_waits.subscribe();
         let wanted = |wait: &LongWaits| {
-            wait.small > 0 && is_some(self.small.as_ref()) || wait.large > 0 && is_some(self.large.as_ref())
+            wait.small > 0 && is_some(self.small.as_ref())
+                || wait.large > 0 && is_some(self.large.as_ref())
         };
         // This cannot fail, because the sender exists as long as `self`.
         let _wanted = long_waits.wait_for(wanted).await;
@@ -227,7 +239,10 @@ mod tests {
     async fn memory_is_reserved_in_order_of_the_requests() {
         let memory = memory();
         let all = memory.reserve(5_000).await;
-        assert!(!is_overdue_within(&all, 10 * RESERVATION_GRACE_PERIOD).await, "no request is waiting");
+        assert!(
+            !is_overdue_within(&all, 10 * RESERVATION_GRACE_PERIOD).await,
+            "no request is waiting"
+        );
         let started = Instant::now();
         let first = tokio::spawn({
             let memory = memory.clone();
@@ -239,7 +254,10 @@ mod tests {
         assert!(timeout(RESERVATION_GRACE_PERIOD, &mut second).await.is_err());
         drop(all);
         let first = first.await.unwrap();
-        assert!(timeout(2 * RESERVATION_GRACE_PERIOD, &mut second).await.is_err(), "only 200 bytes are free");
+        assert!(
+            timeout(2 * RESERVATION_GRACE_PERIOD, &mut second).await.is_err(),
+            "only 200 bytes are free"
+        );
         assert!(is_overdue_within(&first, STALL_TIMEOUT).await);
         drop(first);
         assert!(!is_overdue_within(&second.await, 10 * RESERVATION_GRACE_PERIOD).await);
@@ -275,7 +293,9 @@ mod tests {
         let waits = memory.reserve(MIN_CLIENT_RATE + 1);
         let started = Instant::now();
         let goes_on = async {
-            while timeout(STALL_TIMEOUT / 2, slow.wait_until_overdue(Instant::now())).await.is_err() {}
+            while timeout(STALL_TIMEOUT / 2, slow.wait_until_overdue(Instant::now())).await.is_err()
+            {
+            }
         };
         tokio::select! {
             _ = waits => panic!("there is not enough memory"),

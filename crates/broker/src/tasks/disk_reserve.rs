@@ -8,12 +8,12 @@ use milena_storage::fs::SharedFileSystem;
 use tokio::sync::Notify;
 
 const RESERVE_FILE: &str = ".reserve";
-/// The size of the reserve. It is enough for the state of 20,000 partitions and the checkpoints of their logs, while the old files still
-/// exist.
+/// The size of the reserve. It is enough for the state of 20,000 partitions and the checkpoints of
+/// their logs, while the old files still exist.
 const RESERVE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A preallocated file in a data directory. A broker must write files to delete a topic or to start. Without this reserve, a full disk
-/// would stay full. Clones share the file.
+/// A preallocated file in a data directory. A broker must write files to delete a topic or to
+/// start. Without this reserve, a full disk would stay full. Clones share the file.
 #[derive(Debug, Clone)]
 pub(crate) struct DiskReserve {
     fs: SharedFileSystem,
@@ -27,10 +27,12 @@ impl DiskReserve {
         Self { fs, path: dir.join(RESERVE_FILE), freed: Arc::default() }
     }
 
-    /// Allocates the reserve, if it does not exist. If the file system does not support that, the broker works without it.
+    /// Allocates the reserve, if it does not exist. If the file system does not support that, the
+    /// broker works without it.
     ///
     /// # Errors
-    /// [`io::ErrorKind::StorageFull`] if less than twice its size is free: otherwise the disk would be full again after a few records.
+    /// [`io::ErrorKind::StorageFull`] if less than twice its size is free: otherwise the disk would
+    /// be full again after a few records.
     pub(crate) fn allocate(&self) -> io::Result<()> {
         if self.is_allocated() {
             return Ok(());
@@ -77,8 +79,8 @@ impl DiskReserve {
         }
     }
 
-    /// Waits until the reserve was freed for a write. The broker must then accept no records, because otherwise the next such write would
-    /// fail.
+    /// Waits until the reserve was freed for a write. The broker must then accept no records,
+    /// because otherwise the next such write would fail.
     pub(crate) async fn wait_until_freed(&self) {
         self.freed.notified().await;
         // The reserve may have been allocated again.

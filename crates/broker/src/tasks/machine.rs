@@ -10,7 +10,8 @@ use tokio::task::JoinError;
 /// Maximum timeout. Longer ones are reduced to it, because timers could overflow.
 pub(crate) const MAX_TIMEOUT: Duration = Duration::from_hours(24 * 365);
 
-/// The wall clock, for record timestamps. Timeouts use tokio's clock, which tests can pause. Clones share the skew.
+/// The wall clock, for record timestamps. Timeouts use tokio's clock, which tests can pause. Clones
+/// share the skew.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clock {
     /// In milliseconds.
@@ -45,7 +46,8 @@ fn random_bytes() -> [u8; 16] {
     rand::random()
 }
 
-/// A random id. Never [`Uuid::ZERO`], and never with a leading hyphen, because tools would read it as an option (`Uuid.randomUuid`).
+/// A random id. Never [`Uuid::ZERO`], and never with a leading hyphen, because tools would read it
+/// as an option (`Uuid.randomUuid`).
 pub(crate) fn random_uuid() -> Uuid {
     loop {
         let mut bytes: [u8; 16] = random_bytes();
@@ -58,7 +60,8 @@ pub(crate) fn random_uuid() -> Uuid {
     }
 }
 
-/// Marks a place at which other threads may change the logs. A simulation has only one thread, so it runs their work here.
+/// Marks a place at which other threads may change the logs. A simulation has only one thread, so
+/// it runs their work here.
 pub(crate) fn preemption_point() {
     #[cfg(any(test, feature = "simulation"))]
     if let Some((world, broker)) = super::world::current() {
@@ -66,7 +69,8 @@ pub(crate) fn preemption_point() {
     }
 }
 
-/// Runs `work` on a blocking thread, where it does not delay other tasks. It is completed even if this future is dropped.
+/// Runs `work` on a blocking thread, where it does not delay other tasks. It is completed even if
+/// this future is dropped.
 ///
 /// Use it for everything that waits for a disk: in the simulation, it has simulated delays.
 ///
@@ -76,7 +80,8 @@ pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
     #[cfg(any(test, feature = "simulation"))]
-    if let Some(delay) = super::world::current().map(|(world, broker)| world.blocking_delay(broker)) {
+    if let Some(delay) = super::world::current().map(|(world, broker)| world.blocking_delay(broker))
+    {
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }

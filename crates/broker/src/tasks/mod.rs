@@ -1,4 +1,5 @@
-//! The resources of the process that a broker uses: tasks, clock, blocking threads, memory and disk limits.
+//! The resources of the process that a broker uses: tasks, clock, blocking threads, memory and disk
+//! limits.
 //!
 //! Start with [`TaskGate`], through which a broker spawns all of its tasks.
 

@@ -1,6 +1,7 @@
 //! Limits for the open files and sockets of this process, shared by all of its brokers.
 //!
-//! The operating system counts them per process (`ulimit -n`). Three quarters are for connections, and almost all of the rest for the logs.
+//! The operating system counts them per process (`ulimit -n`). Three quarters are for connections,
+//! and almost all of the rest for the logs.
 
 use std::sync::LazyLock;
 
@@ -8,7 +9,8 @@ use milena_storage::fs::OpenFileCache;
 
 use crate::os;
 
-/// The file descriptors that are reserved for other files: listeners, the runtime, locks, the files of the program.
+/// The file descriptors that are reserved for other files: listeners, the runtime, locks, the files
+/// of the program.
 const RESERVE: u64 = 32;
 /// Minimum for appending to a log, rolling it and writing its checkpoints at the same time.
 const MIN_LOG_FILES: u64 = 16;
@@ -17,7 +19,8 @@ const MIN_LOG_FILES: u64 = 16;
 static LIMIT: LazyLock<Option<u64>> = LazyLock::new(os::raise_open_file_limit);
 
 /// The open log files of all brokers in this process.
-static LOG_FILES: LazyLock<OpenFileCache> = LazyLock::new(|| OpenFileCache::new(log_files_within(*LIMIT)));
+static LOG_FILES: LazyLock<OpenFileCache> =
+    LazyLock::new(|| OpenFileCache::new(log_files_within(*LIMIT)));
 
 /// The cache of open log files, which all brokers of this process share.
 pub(crate) fn log_files() -> OpenFileCache {

@@ -10,10 +10,12 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::{JoinHandle, JoinSet};
 
-/// Wraps all tasks of a broker. While the gate is closed, none of them is polled, as if the process was stopped with SIGSTOP: sockets stay
-/// open, and the operating system accepts connections and data. Work on blocking threads is completed.
+/// Wraps all tasks of a broker. While the gate is closed, none of them is polled, as if the process
+/// was stopped with SIGSTOP: sockets stay open, and the operating system accepts connections and
+/// data. Work on blocking threads is completed.
 ///
-/// Spawn a broker's tasks only with this gate, never with `tokio::spawn`: `EmbeddedCluster::pause` would not affect them.
+/// Spawn a broker's tasks only with this gate, never with `tokio::spawn`: `EmbeddedCluster::pause`
+/// would not affect them.
 #[derive(Clone)]
 pub(crate) struct TaskGate {
     runtime: Handle,
@@ -62,7 +64,10 @@ impl TaskGate {
     }
 
     /// Wraps a task that other code spawns.
-    pub(crate) fn guard<F: Future + Send>(&self, task: F) -> impl Future<Output = F::Output> + Send + use<F> {
+    pub(crate) fn guard<F: Future + Send>(
+        &self,
+        task: F,
+    ) -> impl Future<Output = F::Output> + Send + use<F> {
         let (state, mut task) = (Arc::clone(&self.state), Box::pin(task));
         #[cfg(any(test, feature = "simulation"))]
         let broker = self.broker;
@@ -100,7 +105,8 @@ impl GateState {
             return false;
         }
         let mut paused_tasks = self.paused_tasks.lock();
-        // Check again under the lock: if the gate was opened in the meantime, this task would never be woken.
+        // Check again under the lock: if the gate was opened in the meantime, this task would never
+        // be woken.
         let is_closed = self.is_closed.load(Ordering::Acquire);
         if is_closed && !paused_tasks.iter().any(|waker| waker.will_wake(context.waker())) {
             paused_tasks.push(context.waker().clone());

@@ -1,9 +1,11 @@
 //! [`World`]: replaces the machine in a simulation.
 //!
-//! A simulation runs on one thread, with tokio's paused clock. After [`enter`], brokers on this thread connect to each other through the
-//! [`World`], get the wall clock and random numbers from it, and run blocking work on this thread. Everything else is the production code.
+//! A simulation runs on one thread, with tokio's paused clock. After [`enter`], brokers on this
+//! thread connect to each other through the [`World`], get the wall clock and random numbers from
+//! it, and run blocking work on this thread. Everything else is the production code.
 //!
-//! A new use of randomness, of the wall clock or of `select!` without `biased` would make a seed irreproducible.
+//! A new use of randomness, of the wall clock or of `select!` without `biased` would make a seed
+//! irreproducible.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -42,7 +44,12 @@ pub struct ReplicaView {
 /// The environment of the brokers. Each method gets the id of the calling broker, −1 for none.
 pub trait World {
     /// Connects to an inter-broker listener.
-    fn connect(&self, from: i32, host: &str, port: u16) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
+    fn connect(
+        &self,
+        from: i32,
+        host: &str,
+        port: u16,
+    ) -> BoxFuture<'static, io::Result<Box<dyn Stream>>>;
 
     /// The wall clock: milliseconds since the Unix epoch.
     fn wall_clock_ms(&self, broker: i32) -> i64;
@@ -53,14 +60,22 @@ pub trait World {
     /// A random number.
     fn random(&self, broker: i32) -> u64;
 
-    /// A replica may have changed. The broker holds its locks, and no client can have seen a new high watermark yet.
+    /// A replica may have changed. The broker holds its locks, and no client can have seen a new
+    /// high watermark yet.
     fn observe_replica(&self, broker: i32, replica: &ReplicaView, log: &LogReader);
 
-    /// A leader is about to check a producer's batch, but does not know the producer, or no longer has the batches with these sequence
-    /// numbers in its memory. So it cannot tell whether the batch is a duplicate.
-    fn observe_unknown_sequence(&self, replica: &ReplicaView, batch: &BatchHeader, knows_producer: bool);
+    /// A leader is about to check a producer's batch, but does not know the producer, or no longer
+    /// has the batches with these sequence numbers in its memory. So it cannot tell whether the
+    /// batch is a duplicate.
+    fn observe_unknown_sequence(
+        &self,
+        replica: &ReplicaView,
+        batch: &BatchHeader,
+        knows_producer: bool,
+    );
 
-    /// The broker is in the middle of a read and holds no lock of a log. On a real machine, its other threads could run now.
+    /// The broker is in the middle of a read and holds no lock of a log. On a real machine, its
+    /// other threads could run now.
     fn preempt(&self, broker: i32);
 }
 

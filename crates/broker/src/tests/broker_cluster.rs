@@ -6,9 +6,15 @@ use std::sync::Arc;
 use milena_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use milena_protocol::messages::leader_and_isr_request::{LeaderAndIsrPartitionState, LeaderAndIsrTopicState};
-use milena_protocol::messages::stop_replica_request::{StopReplicaPartitionState, StopReplicaTopicState};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use milena_protocol::messages::leader_and_isr_request::{
+    LeaderAndIsrPartitionState, LeaderAndIsrTopicState,
+};
+use milena_protocol::messages::stop_replica_request::{
+    StopReplicaPartitionState, StopReplicaTopicState,
+};
 use milena_protocol::messages::update_metadata_request::UpdateMetadataTopicState;
 use milena_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionRequest, ControlledShutdownRequest,
@@ -35,7 +41,11 @@ async fn controller_17_created_topic_is_known_to_all_brokers_at_once() {
         cluster.create(name, &replicas).await;
         // Check without waiting.
         let expected = Some((replicas[0], 0));
-        assert!(cluster.leaders(name).values().all(|seen| *seen == expected), "{:?}", cluster.leaders(name));
+        assert!(
+            cluster.leaders(name).values().all(|seen| *seen == expected),
+            "{:?}",
+            cluster.leaders(name)
+        );
         assert!(cluster.serves(replicas[0], name));
     }
     let controller = &cluster.controller().unwrap().context().controller;
@@ -55,7 +65,9 @@ async fn controller_18_killed_broker_returns_as_a_follower() {
     cluster.wait("a new leader", |cluster| cluster.all_see("t", 3) && cluster.serves(3, "t")).await;
     cluster.start_broker(2).await;
     cluster
-        .wait("the return of broker 2", |cluster| cluster.all_brokers_known() && cluster.all_see("t", 3))
+        .wait("the return of broker 2", |cluster| {
+            cluster.all_brokers_known() && cluster.all_see("t", 3)
+        })
         .await;
     assert!(!cluster.serves(2, "t"));
     // After it has caught up, the leader adds it to the ISR.
@@ -78,7 +90,8 @@ async fn controller_16_dead_controller_is_replaced_in_a_new_epoch() {
     assert!(cluster.registry.cluster_state().controller_epoch > epoch);
     cluster
         .wait("its epoch on all brokers", |cluster| {
-            let heard = |broker: &Broker| broker.context().metadata_cache.load().controller_epoch() > epoch;
+            let heard =
+                |broker: &Broker| broker.context().metadata_cache.load().controller_epoch() > epoch;
             cluster.brokers.values().all(heard)
         })
         .await;
@@ -103,11 +116,14 @@ async fn controller_resigns_while_its_disk_fails() {
     cluster.wait("its decision", |cluster| !cluster.state("t").isr.contains(&dies)).await;
     let leader = cluster.state("t").leader;
     cluster
-        .wait("the new leader", |cluster| cluster.all_see("t", leader) && cluster.serves(leader, "t"))
+        .wait("the new leader", |cluster| {
+            cluster.all_see("t", leader) && cluster.serves(leader, "t")
+        })
         .await;
 }
 
-/// Keeps broker 1 busy while two other brokers die one after the other, so that much more time than a session timeout passes.
+/// Keeps broker 1 busy while two other brokers die one after the other, so that much more time than
+/// a session timeout passes.
 async fn busy_broker_keeps_its_session(keep_busy: fn(&BrokerContext, &mut dyn FnMut())) {
     let mut cluster = TestCluster::start([1, 2, 3, 4]).await;
     let context = cluster.brokers[&1].context().clone();
@@ -124,7 +140,8 @@ async fn busy_broker_keeps_its_session(keep_busy: fn(&BrokerContext, &mut dyn Fn
     has_begun.await.unwrap();
     for id in [3, 4] {
         drop(cluster.brokers.remove(&id));
-        let is_gone = |cluster: &TestCluster| !cluster.registry.watch().borrow().brokers.contains_key(&id);
+        let is_gone =
+            |cluster: &TestCluster| !cluster.registry.watch().borrow().brokers.contains_key(&id);
         cluster.wait("the end of the dead broker's session", is_gone).await;
     }
     assert_eq!(cluster.registry.watch().borrow().brokers[&1].epoch, epoch);
@@ -216,7 +233,8 @@ async fn fencing_08_and_09_apply_over_the_wire() {
             ..Default::default()
         };
         assert_eq!(connection.call(7, &roles).await.unwrap().error_code, code);
-        let stop = StopReplicaRequest { control_sequence, ..stop(controller_epoch, broker_epoch, -2) };
+        let stop =
+            StopReplicaRequest { control_sequence, ..stop(controller_epoch, broker_epoch, -2) };
         assert_eq!(connection.call(4, &stop).await.unwrap().error_code, code);
     }
     assert!(
@@ -227,9 +245,16 @@ async fn fencing_08_and_09_apply_over_the_wire() {
 }
 
 fn stop(controller_epoch: i32, broker_epoch: i64, leader_epoch: i32) -> StopReplicaRequest {
-    let partition = StopReplicaPartitionState { partition_index: 0, leader_epoch, delete_partition: true };
-    let topic = StopReplicaTopicState { topic_name: "t".to_owned(), partition_states: vec![partition] };
-    StopReplicaRequest { controller_epoch, broker_epoch, topic_states: vec![topic], ..Default::default() }
+    let partition =
+        StopReplicaPartitionState { partition_index: 0, leader_epoch, delete_partition: true };
+    let topic =
+        StopReplicaTopicState { topic_name: "t".to_owned(), partition_states: vec![partition] };
+    StopReplicaRequest {
+        controller_epoch,
+        broker_epoch,
+        topic_states: vec![topic],
+        ..Default::default()
+    }
 }
 
 /// A broker for which the test acts as the controller.
@@ -248,7 +273,9 @@ impl TestController {
         // Add the topic only to the stored cluster state. The real controller does not know it.
         let mut state = ClusterState::clone(&cluster.registry.cluster_state());
         let (id, partitions) = (Self::TOPIC, vec![PartitionRegistration::new(vec![1], |_| true)]);
-        state.topics.insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions }.into());
+        state
+            .topics
+            .insert("t".to_owned(), TopicState { id, configs: BTreeMap::new(), partitions }.into());
         let controller_epoch = state.controller_epoch;
         cluster.registry.write(Arc::new(state)).unwrap();
         let broker_epoch = cluster.brokers[&1].context().control_requests.broker_epoch();
@@ -275,8 +302,12 @@ impl TestController {
             partition_states: vec![partition],
         }];
         let (controller_epoch, broker_epoch) = (self.controller_epoch, self.broker_epoch);
-        let request =
-            LeaderAndIsrRequest { controller_epoch, broker_epoch, topic_states, ..Default::default() };
+        let request = LeaderAndIsrRequest {
+            controller_epoch,
+            broker_epoch,
+            topic_states,
+            ..Default::default()
+        };
         let response = self.connection.call(7, &request).await.unwrap();
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.topics[0].partition_errors[0].error_code
@@ -288,7 +319,8 @@ impl TestController {
     }
 
     fn leader_epoch(&self) -> Option<i32> {
-        let partition = self.cluster.brokers[&1].context().replica_manager.partition("t", 0).ok()?;
+        let partition =
+            self.cluster.brokers[&1].context().replica_manager.partition("t", 0).ok()?;
         Some(partition.leader_epoch())
     }
 }
@@ -312,7 +344,8 @@ async fn fencing_11_role_for_an_unassigned_replica_is_rejected() {
     assert_eq!(broker.leader_epoch(), None);
 }
 
-/// The controller sent the role before the topic was deleted, and it arrives after the broker has deleted its log.
+/// The controller sent the role before the topic was deleted, and it arrives after the broker has
+/// deleted its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fencing_11_role_of_a_deleted_topic_creates_no_log() {
     let mut broker = TestController::start().await;
@@ -343,9 +376,11 @@ async fn client_listener_rejects_inter_broker_requests() {
     let cluster = TestCluster::start([1]).await;
     let mut connection = cluster.connect(1, "PLAINTEXT").await;
     let code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-    let update = UpdateMetadataRequest { controller_epoch: 99, broker_epoch: -1, ..Default::default() };
+    let update =
+        UpdateMetadataRequest { controller_epoch: 99, broker_epoch: -1, ..Default::default() };
     assert_eq!(connection.call(8, &update).await.unwrap().error_code, code);
-    let roles = LeaderAndIsrRequest { controller_epoch: 99, broker_epoch: -1, ..Default::default() };
+    let roles =
+        LeaderAndIsrRequest { controller_epoch: 99, broker_epoch: -1, ..Default::default() };
     assert_eq!(connection.call(7, &roles).await.unwrap().error_code, code);
     assert_eq!(connection.call(4, &stop(99, -1, -2)).await.unwrap().error_code, code);
     let shutdown = ControlledShutdownRequest { broker_id: 1, broker_epoch: -1 };
@@ -357,7 +392,8 @@ async fn client_listener_rejects_inter_broker_requests() {
     assert!(cluster.brokers[&1].context().metadata_cache.load().controller_epoch() < 99);
 
     // A single broker has no inter-broker listener, so it rejects all of them.
-    let config = BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("alone") };
+    let config =
+        BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("alone") };
     let alone = Broker::start(config).await.unwrap();
     let mut connection = connect(alone.address()).await.unwrap();
     assert_eq!(connection.call(8, &update).await.unwrap().error_code, code);
@@ -393,7 +429,9 @@ async fn reassignment_and_preferred_election_over_the_wire() {
     let elect = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
     let elected = connection.call(2, &elect).await.unwrap();
     assert_eq!(elected.replica_election_results[0].partition_result[0].error_code, ErrorCode::NONE);
-    cluster.wait("the preferred leader", |cluster| cluster.all_see("t", 3) && cluster.serves(3, "t")).await;
+    cluster
+        .wait("the preferred leader", |cluster| cluster.all_see("t", 3) && cluster.serves(3, "t"))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -429,8 +467,9 @@ async fn topic_settings_change_through_any_broker() {
         ..Default::default()
     };
     let resources = vec![resource(4, "", vec![delete])];
-    let response =
-        connection.call(1, &IncrementalAlterConfigsRequest { resources, ..Default::default() }).await;
+    let response = connection
+        .call(1, &IncrementalAlterConfigsRequest { resources, ..Default::default() })
+        .await;
     assert_eq!(
         response.unwrap().responses[0].error_code,
         ErrorCode::NONE,

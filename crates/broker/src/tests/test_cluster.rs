@@ -25,7 +25,9 @@ use crate::{Broker, BrokerConfig};
 
 /// Connects to a broker as a client.
 pub(crate) async fn connect(address: SocketAddr) -> io::Result<InterBrokerConnection> {
-    BrokerConnector::new(Host::alone(-1), &[]).connect(1, &address.ip().to_string(), address.port()).await
+    BrokerConnector::new(Host::alone(-1), &[])
+        .connect(1, &address.ip().to_string(), address.port())
+        .await
 }
 
 /// A batch with one record.
@@ -36,7 +38,12 @@ pub(crate) fn record(value: &[u8], seal: Seal) -> Bytes {
 }
 
 /// A produce request for one partition, for version 13.
-pub(crate) fn produce_request(topic_id: Uuid, partition: i32, records: Bytes, acks: i16) -> ProduceRequest {
+pub(crate) fn produce_request(
+    topic_id: Uuid,
+    partition: i32,
+    records: Bytes,
+    acks: i16,
+) -> ProduceRequest {
     let data = PartitionProduceData { index: partition, records: Some(records) };
     let topic = TopicProduceData { topic_id, partition_data: vec![data], ..Default::default() };
     ProduceRequest { acks, timeout_ms: 30_000, topic_data: vec![topic], ..Default::default() }
@@ -81,7 +88,8 @@ impl TestCluster {
         let mut cluster = Self { registry, configs, brokers, disks };
         let security = SecurityConfig::default();
         for id in ids {
-            let internal = ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
+            let internal =
+                ListenerConfig { name: INTERNAL.to_owned(), ..ListenerConfig::loopback(0) };
             let disk = cluster.disks.entry(id).or_default();
             let mut config = BrokerConfig {
                 node_id: id,
@@ -103,10 +111,13 @@ impl TestCluster {
     }
 
     pub(crate) async fn start_broker(&mut self, id: i32) {
-        let broker =
-            Broker::start_in(self.configs[&id].clone(), self.registry.clone(), BrokerFaults::none(id))
-                .await
-                .unwrap();
+        let broker = Broker::start_in(
+            self.configs[&id].clone(),
+            self.registry.clone(),
+            BrokerFaults::none(id),
+        )
+        .await
+        .unwrap();
         self.brokers.insert(id, broker);
     }
 
@@ -138,7 +149,12 @@ impl TestCluster {
         self.create_with(name, replicas, &[]).await
     }
 
-    pub(crate) async fn create_with(&self, name: &str, replicas: &[i32], configs: &[(&str, &str)]) -> Uuid {
+    pub(crate) async fn create_with(
+        &self,
+        name: &str,
+        replicas: &[i32],
+        configs: &[(&str, &str)],
+    ) -> Uuid {
         let set = |(name, value): &(&str, &str)| ((*name).to_owned(), Some((*value).to_owned()));
         let topic = CreateTopic {
             name: name.to_owned(),

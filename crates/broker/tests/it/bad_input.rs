@@ -1,7 +1,9 @@
 //! Clients that violate the Kafka protocol.
 
 use milena_broker::{Broker, BrokerConfig};
-use milena_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use milena_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
 use milena_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, DescribeConfigsRequest, DescribeConfigsResource,
     DescribeGroupsRequest, MetadataRequest, MetadataRequestTopic, OffsetFetchRequest,
@@ -34,7 +36,8 @@ fn framed(body: &[u8]) -> Vec<u8> {
 async fn bad_input_33_invalid_frame_closes_the_connection() {
     let (_dir, broker) = broker().await;
     assert_closes(&broker, "a negative length", &(-1i32).to_be_bytes()).await;
-    assert_closes(&broker, "a length above the limit", &(100 * 1024 * 1024 + 1i32).to_be_bytes()).await;
+    assert_closes(&broker, "a length above the limit", &(100 * 1024 * 1024 + 1i32).to_be_bytes())
+        .await;
     assert_closes(&broker, "the longest length", &i32::MAX.to_be_bytes()).await;
     assert_closes(&broker, "HTTP", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
     assert_closes(&broker, "TLS", &[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3]).await;
@@ -47,7 +50,9 @@ async fn bad_input_33_invalid_frame_closes_the_connection() {
 async fn bad_input_33_unknown_api_or_version_closes_the_connection() {
     let (_dir, broker) = broker().await;
     let head = |key: i16, version: i16| {
-        framed(&[&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 1, 0xff, 0xff]].concat())
+        framed(
+            &[&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 1, 0xff, 0xff]].concat(),
+        )
     };
     assert_closes(&broker, "an API that Kafka does not have", &head(9_999, 0)).await;
     assert_closes(&broker, "an API below zero", &head(-5, 0)).await;
@@ -89,7 +94,8 @@ async fn bad_input_33_requests_before_an_invalid_one_are_answered() {
     let request = ApiVersionsRequest::default();
     let good: Vec<u8> =
         (0..50).flat_map(|id| encode_request(&request, 0, id, None).unwrap().to_bytes()).collect();
-    let unserved = framed(&[&9_999i16.to_be_bytes()[..], &[0, 0, 0, 0, 0, 50, 0xff, 0xff]].concat());
+    let unserved =
+        framed(&[&9_999i16.to_be_bytes()[..], &[0, 0, 0, 0, 0, 50, 0xff, 0xff]].concat());
     for bad in [unserved, (-7i32).to_be_bytes().to_vec()] {
         let mut client = Client::to(&broker).await;
         client.send_raw(&[&good[..], &bad].concat()).await;
@@ -106,8 +112,11 @@ async fn bad_input_34_repeated_items_of_a_request_are_answered_once() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     client.coordinator("g").await;
-    let topic =
-        DescribeConfigsResource { resource_type: 2, resource_name: "t".to_owned(), configuration_keys: None };
+    let topic = DescribeConfigsResource {
+        resource_type: 2,
+        resource_name: "t".to_owned(),
+        configuration_keys: None,
+    };
     let request = DescribeConfigsRequest { resources: vec![topic; 3], ..Default::default() };
     assert_eq!(client.call(4, &request).await.results.len(), 1);
     let request = DescribeGroupsRequest { groups: vec!["g".to_owned(); 3], ..Default::default() };
@@ -124,7 +133,8 @@ async fn bad_input_34_repeated_items_of_a_request_are_answered_once() {
     };
     let request = OffsetFetchRequest { groups: vec![group; 3], ..Default::default() };
     let groups = client.call(8, &request).await.groups;
-    let partitions = groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
+    let partitions =
+        groups.iter().flat_map(|group| &group.topics).flat_map(|topic| &topic.partitions);
     assert_eq!((groups.len(), partitions.count()), (1, 1));
 }
 

@@ -1,12 +1,13 @@
-//! Admin requests and first clients while brokers are down. The expected responses are those of Kafka 4.4.
+//! Admin requests and first clients while brokers are down. The expected responses are those of
+//! Kafka 4.4.
 
 use milena_broker::EmbeddedCluster;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     AlterPartitionReassignmentsRequest, CreatableReplicaAssignment, CreatableTopic,
-    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest,
-    FindCoordinatorRequest, ListConfigResourcesRequest, ReassignablePartition, ReassignableTopic,
-    UnregisterBrokerRequest,
+    CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
+    CreateTopicsRequest, FindCoordinatorRequest, ListConfigResourcesRequest, ReassignablePartition,
+    ReassignableTopic, UnregisterBrokerRequest,
 };
 
 use crate::support::{Client, SOON, eventually};
@@ -45,30 +46,44 @@ impl Cluster {
         self.brokers.stop(id).await.unwrap();
         eventually(async || {
             let listed = self.client.metadata(&[]).await.brokers;
-            if listed.iter().any(|broker| broker.node_id == id) { Err(format!("{listed:?}")) } else { Ok(()) }
+            if listed.iter().any(|broker| broker.node_id == id) {
+                Err(format!("{listed:?}"))
+            } else {
+                Ok(())
+            }
         })
         .await;
     }
 
     async fn create(&mut self, topic: CreatableTopic) -> ErrorCode {
-        let request =
-            CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, ..Default::default() };
+        let request = CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: TIMEOUT_MS,
+            ..Default::default()
+        };
         self.client.call(7, &request).await.topics[0].error_code
     }
 
     /// Adds a second partition.
     async fn grow(&mut self, topic: &str, replicas: Option<Vec<i32>>) -> ErrorCode {
-        let assignments = replicas.map(|broker_ids| vec![CreatePartitionsAssignment { broker_ids }]);
+        let assignments =
+            replicas.map(|broker_ids| vec![CreatePartitionsAssignment { broker_ids }]);
         let topics = vec![CreatePartitionsTopic { name: topic.to_owned(), count: 2, assignments }];
-        let request = CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+        let request =
+            CreatePartitionsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
         self.client.call(3, &request).await.results[0].error_code
     }
 
     async fn reassign(&mut self, topic: &str, replicas: &[i32]) -> ErrorCode {
-        let partition = ReassignablePartition { partition_index: 0, replicas: Some(replicas.to_vec()) };
-        let topics = vec![ReassignableTopic { name: topic.to_owned(), partitions: vec![partition] }];
-        let request =
-            AlterPartitionReassignmentsRequest { topics, timeout_ms: TIMEOUT_MS, ..Default::default() };
+        let partition =
+            ReassignablePartition { partition_index: 0, replicas: Some(replicas.to_vec()) };
+        let topics =
+            vec![ReassignableTopic { name: topic.to_owned(), partitions: vec![partition] }];
+        let request = AlterPartitionReassignmentsRequest {
+            topics,
+            timeout_ms: TIMEOUT_MS,
+            ..Default::default()
+        };
         self.client.call(0, &request).await.responses[0].partitions[0].error_code
     }
 
@@ -92,11 +107,17 @@ async fn connect(cluster: &EmbeddedCluster, id: usize) -> Client {
 }
 
 fn by_count(name: &str, num_partitions: i32, replication_factor: i16) -> CreatableTopic {
-    CreatableTopic { name: name.to_owned(), num_partitions, replication_factor, ..Default::default() }
+    CreatableTopic {
+        name: name.to_owned(),
+        num_partitions,
+        replication_factor,
+        ..Default::default()
+    }
 }
 
 fn assigned(name: &str, replicas: &[i32]) -> CreatableTopic {
-    let assignments = vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() }];
+    let assignments =
+        vec![CreatableReplicaAssignment { partition_index: 0, broker_ids: replicas.to_vec() }];
     CreatableTopic { assignments, ..by_count(name, -1, -1) }
 }
 
@@ -137,7 +158,9 @@ async fn like_kafka_13_topic_is_created_automatically_while_a_broker_is_down() {
 #[tokio::test]
 async fn like_kafka_13_partitions_are_added_while_a_broker_is_down() {
     let mut cluster = Cluster::start().await;
-    for (topic, replicas) in [("placed", &[1, 2, 3][..]), ("assigned", &[1, 2, 3]), ("single", &[1])] {
+    for (topic, replicas) in
+        [("placed", &[1, 2, 3][..]), ("assigned", &[1, 2, 3]), ("single", &[1])]
+    {
         assert_eq!(cluster.create(assigned(topic, replicas)).await, ErrorCode::NONE);
     }
     cluster.stop(3).await;
@@ -220,8 +243,10 @@ async fn like_kafka_13_broker_that_is_down_is_a_config_resource() {
     const BROKER: i8 = 4;
     let mut cluster = Cluster::without(&[3]).await;
 
-    let response = cluster.client.call(1, &ListConfigResourcesRequest { resource_types: vec![BROKER] }).await;
-    let names: Vec<_> = response.config_resources.iter().map(|resource| &resource.resource_name).collect();
+    let response =
+        cluster.client.call(1, &ListConfigResourcesRequest { resource_types: vec![BROKER] }).await;
+    let names: Vec<_> =
+        response.config_resources.iter().map(|resource| &resource.resource_name).collect();
     assert_eq!(names, ["1", "2", "3"]);
 }
 
@@ -232,7 +257,13 @@ async fn admin_32_unregistered_broker_gets_no_replicas() {
 
     // Broker 2 is not the controller, so it has to forward the request.
     let mut other = connect(&cluster.brokers, 2).await;
-    assert_eq!(other.call(0, &UnregisterBrokerRequest { broker_id: 3 }).await.error_code, ErrorCode::NONE);
+    assert_eq!(
+        other.call(0, &UnregisterBrokerRequest { broker_id: 3 }).await.error_code,
+        ErrorCode::NONE
+    );
 
-    assert_eq!(cluster.create(by_count("after", 1, 3)).await, ErrorCode::INVALID_REPLICATION_FACTOR);
+    assert_eq!(
+        cluster.create(by_count("after", 1, 3)).await,
+        ErrorCode::INVALID_REPLICATION_FACTOR
+    );
 }

@@ -34,7 +34,10 @@ async fn log_36_compacted_topic_keeps_the_last_value_of_each_key() {
     let started = tokio::time::Instant::now();
     let compacted = loop {
         let all = client.read_all("t", 0, 0).await;
-        assert!(all.iter().all(|(offset, value)| *value == offset.to_string()), "the records have changed");
+        assert!(
+            all.iter().all(|(offset, value)| *value == offset.to_string()),
+            "the records have changed"
+        );
         assert_eq!(
             all.iter().rev().take(5).map(|(at, _)| *at).min(),
             Some(395),
@@ -63,7 +66,8 @@ async fn log_33_response_names_the_refused_records() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[("cleanup.policy", "compact")]).await;
     let key = Some(&b"k"[..]);
-    let (valid, keyless, tomorrow) = ((now_ms(), key), (now_ms(), None), (now_ms() + 86_400_000, key));
+    let (valid, keyless, tomorrow) =
+        ((now_ms(), key), (now_ms(), None), (now_ms() + 86_400_000, key));
     for (records, code, expected) in [
         ([keyless, valid, keyless], ErrorCode::INVALID_RECORD, [0, 2]),
         ([valid, keyless, tomorrow], ErrorCode::INVALID_TIMESTAMP, [1, 2]),
@@ -73,7 +77,8 @@ async fn log_33_response_names_the_refused_records() {
             batch.append(timestamp, key, Some(b"v"), &[]);
         }
         let response = client.produce("t", 0, batch.seal(Seal::default()).into()).await;
-        let refused: Vec<_> = response.record_errors.iter().map(|error| error.batch_index).collect();
+        let refused: Vec<_> =
+            response.record_errors.iter().map(|error| error.batch_index).collect();
         assert_eq!((response.error_code, refused), (code, expected.to_vec()));
     }
 }

@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 
 use milena_broker::{BrokerConfig, EmbeddedCluster};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use milena_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use milena_protocol::messages::delete_records_response::DeleteRecordsPartitionResult;
 use milena_protocol::messages::{DeleteRecordsRequest, DescribeLogDirsRequest};
 
@@ -47,8 +49,14 @@ async fn log_32_deleted_records_stay_deleted_after_a_kill() {
     };
     out_of_range(delete(&mut client, "t", 6, 0).await);
     out_of_range(delete(&mut client, "t", -2, 0).await);
-    assert_eq!(delete(&mut client, "u", 0, 0).await.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-    assert_eq!(delete(&mut client, "compacted", 0, 0).await.error_code, ErrorCode::POLICY_VIOLATION);
+    assert_eq!(
+        delete(&mut client, "u", 0, 0).await.error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
+    assert_eq!(
+        delete(&mut client, "compacted", 0, 0).await.error_code,
+        ErrorCode::POLICY_VIOLATION
+    );
     let internal = delete(&mut client, "__consumer_offsets", 0, 0).await;
     assert_eq!(internal.error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     assert_eq!(client.list_offset("t", 0, EARLIEST).await.1, 2);
@@ -98,7 +106,8 @@ async fn log_32_delete_records_waits_for_all_live_replicas() {
         // The broker has not received its new role yet.
         tokio::task::yield_now().await;
     }
-    // DeleteRecords does not wait for the dead broker. After its restart, the broker follows the leader.
+    // DeleteRecords does not wait for the dead broker. After its restart, the broker follows the
+    // leader.
     cluster.wait("a smaller ISR", |cluster| cluster.isr("t", 0).len() == 2).await.unwrap();
     assert_eq!(deleted_up_to(&mut client, "t", 4).await, 4);
     cluster.restart(leader).await.unwrap();
@@ -124,10 +133,9 @@ async fn describe_log_dirs_returns_the_sizes_of_the_logs() {
         assert_eq!((response.error_code, dir.error_code), (ErrorCode::NONE, ErrorCode::NONE));
         assert!(std::path::Path::new(&dir.log_dir).join("a-1").is_dir(), "{}", dir.log_dir);
         let sizes = dir.topics.iter().flat_map(|topic| {
-            topic
-                .partitions
-                .iter()
-                .map(|partition| (&*topic.name, partition.partition_index, partition.partition_size))
+            topic.partitions.iter().map(|partition| {
+                (&*topic.name, partition.partition_index, partition.partition_size)
+            })
         });
         let sizes: Vec<_> = sizes.collect();
         let size = i64::try_from(records.len()).unwrap();

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::{DeleteTopicsRequest, IncrementalAlterConfigsRequest};
-use milena_storage::fs::{DiskFaults, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
+use milena_storage::fs::{
+    DiskFaults, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem,
+};
 
 use crate::support::{Client, SOON, batch};
 
@@ -55,7 +59,10 @@ async fn deleting_a_topic_frees_space_on_a_full_disk() {
     drop((broker, client));
 
     let (_broker, mut client) = start(&disk).await;
-    assert_eq!(client.produce("small", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(
+        client.produce("small", 0, batch(&["b"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
     let delete = DeleteTopicsRequest {
         topic_names: vec!["large".to_owned()],
         timeout_ms: 60_000,
@@ -69,7 +76,8 @@ async fn deleting_a_topic_frees_space_on_a_full_disk() {
 
 #[tokio::test]
 async fn broker_starts_when_the_disk_fills_up_during_the_start() {
-    let (inner, faults) = (FaultyFileSystem::new(MemoryFileSystem::shared()), DiskFaults::default());
+    let (inner, faults) =
+        (FaultyFileSystem::new(MemoryFileSystem::shared()), DiskFaults::default());
     let disk = faults.wrap(Arc::new(inner.clone()));
     // The file with the address of the broker is written last.
     inner.on_operation(move |operation, path| {
@@ -104,8 +112,12 @@ async fn metrics_07_failed_disk_makes_partitions_offline() {
     client.create_topic("t", 2, &[]).await;
     assert_eq!(broker.metrics().await.get("OfflinePartitionsCount"), Some(0.0));
     faults.set_full(true);
-    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
-    let counted = async { while broker.metrics().await.get("OfflinePartitionsCount") != Some(2.0) {} };
+    assert_eq!(
+        client.produce("t", 0, batch(&["a"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
+    let counted =
+        async { while broker.metrics().await.get("OfflinePartitionsCount") != Some(2.0) {} };
     tokio::time::timeout(SOON, counted).await.expect("the partitions are not counted");
 }
 
@@ -118,7 +130,10 @@ async fn retention_frees_space_on_a_full_disk() {
     client.create_topic("t", 1, &[("segment.bytes", "1048576"), ("retention.bytes", "0")]).await;
     fill(&mut client, "t").await;
     faults.set_full(true);
-    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(
+        client.produce("t", 0, batch(&["a"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
     assert_eq!(produce_until_accepted(&mut client, "t").await, MEGABYTES as i64);
 }
 
@@ -139,11 +154,21 @@ async fn retention_can_be_lowered_on_a_full_disk() {
         }
     };
     tokio::time::timeout(SOON, recovered).await.unwrap();
-    assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(
+        client.produce("t", 0, batch(&["a"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
 
-    let setting =
-        AlterableConfig { name: "retention.bytes".into(), value: Some("0".into()), ..Default::default() };
-    let topic = AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs: vec![setting] };
+    let setting = AlterableConfig {
+        name: "retention.bytes".into(),
+        value: Some("0".into()),
+        ..Default::default()
+    };
+    let topic = AlterConfigsResource {
+        resource_type: 2,
+        resource_name: "t".into(),
+        configs: vec![setting],
+    };
     let alter = IncrementalAlterConfigsRequest { resources: vec![topic], ..Default::default() };
     assert_eq!(client.call(1, &alter).await.responses[0].error_code, ErrorCode::NONE);
     assert_eq!(produce_until_accepted(&mut client, "t").await, MEGABYTES as i64);

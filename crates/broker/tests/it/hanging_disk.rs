@@ -1,5 +1,5 @@
-//! A disk operation that hangs affects only its own partition. Each test runs on one thread. If a task blocked this thread, the whole
-//! broker and the test would stop.
+//! A disk operation that hangs affects only its own partition. Each test runs on one thread. If a
+//! task blocked this thread, the whole broker and the test would stop.
 
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
@@ -52,7 +52,8 @@ impl HangingDisk {
             let (state, changed) = &*state;
             let mut state = state.lock().unwrap();
             state.waiting += 1;
-            let (_state, waited) = changed.wait_timeout_while(state, SOON, |state| !state.released).unwrap();
+            let (_state, waited) =
+                changed.wait_timeout_while(state, SOON, |state| !state.released).unwrap();
             assert!(!waited.timed_out(), "a sync of {} stopped the broker", path.display());
         });
     }
@@ -103,12 +104,14 @@ async fn flush_hangs(fsync: FsyncPolicy, visible_end: i64) {
     let mut fetch = fetch_request("synced", 0, 0, 0);
     fetch.topics[0].partitions[0].last_fetched_epoch = 0;
     consumer.send(12, &fetch).await;
-    let asked = OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch: 0 };
+    let asked =
+        OffsetForLeaderPartition { partition: 0, current_leader_epoch: -1, leader_epoch: 0 };
     let topics = vec![OffsetForLeaderTopic { topic: "synced".to_owned(), partitions: vec![asked] }];
     other.send(4, &OffsetForLeaderEpochRequest { replica_id: -1, topics }).await;
     let (_, fetched) = consumer.receive::<FetchResponse>(ApiKey::Fetch, 12).await;
     assert_eq!(fetched.responses[0].partitions[0].error_code, ErrorCode::NONE);
-    let (_, end) = other.receive::<OffsetForLeaderEpochResponse>(ApiKey::OffsetForLeaderEpoch, 4).await;
+    let (_, end) =
+        other.receive::<OffsetForLeaderEpochResponse>(ApiKey::OffsetForLeaderEpoch, 4).await;
     assert_eq!(end.topics[0].partitions[0].end_offset, visible_end);
 
     // A second producer waits without blocking a thread.

@@ -10,20 +10,24 @@ const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/kafka-setti
 /// Returns values of a setting, each with whether Kafka accepts it.
 fn probes(config_type: &str, default: &str, valid: &str) -> Vec<(String, bool)> {
     let listed = valid.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
-    let listed: Vec<&str> = listed.iter().flat_map(|(list, _)| list.split(',')).map(str::trim).collect();
+    let listed: Vec<&str> =
+        listed.iter().flat_map(|(list, _)| list.split(',')).map(str::trim).collect();
     let max_of_type = match config_type {
         "short" => i16::MAX.to_string(),
         "int" => i32::MAX.to_string(),
         _ => i64::MAX.to_string(),
     };
-    let beside = |limit: &str, step: i64| limit.parse::<i64>().ok().map(|limit| (limit + step).to_string());
+    let beside =
+        |limit: &str, step: i64| limit.parse::<i64>().ok().map(|limit| (limit + step).to_string());
     let (mut accepted, refused) = match (config_type, &listed[..]) {
         ("boolean", _) => (vec!["true", "false", "TRUE"], vec![Some("yes".to_owned())]),
         ("class", _) => (vec!["org.example.Plugin"], vec![]),
         ("double", &[min, "...", max]) => (vec![min, max], vec![]),
         (_, &[min, "...", max]) => (vec![min, max], vec![beside(min, -1), beside(max, 1)]),
         (_, &[min, "..."]) => (vec![min, &*max_of_type], vec![beside(min, -1)]),
-        ("short" | "int" | "long", _) => (vec!["0", "1", &*max_of_type], vec![Some("many".to_owned())]),
+        ("short" | "int" | "long", _) => {
+            (vec!["0", "1", &*max_of_type], vec![Some("many".to_owned())])
+        }
         (_, names) => (names.to_vec(), vec![]),
     };
     if !["null", "required"].contains(&default) {
@@ -41,7 +45,8 @@ fn cluster_05_each_setting_has_kafkas_range() {
         let column = |index| line.split('\t').nth(index).unwrap_or_default();
         let name = column(0);
         for (value, is_accepted_by_kafka) in probes(column(1), column(2), column(3)) {
-            let differs = !value.is_empty() && column(4).split(' ').any(|exception| exception == value);
+            let differs =
+                !value.is_empty() && column(4).split(' ').any(|exception| exception == value);
             let outcome = defaults.clone().set(name, &value);
             if outcome.is_ok() != (is_accepted_by_kafka != differs) {
                 wrong.push(format!("{name}={value}: {outcome:?}"));
@@ -111,8 +116,10 @@ async fn cluster_05_broker_works_with_the_settings_of_tests() {
 
 #[tokio::test]
 async fn cluster_05_brokers_do_not_share_log_dirs() {
-    let builder =
-        EmbeddedCluster::builder().brokers(2).session_timeout(SOON).set("log.dirs", "/tmp/kafka-logs");
+    let builder = EmbeddedCluster::builder()
+        .brokers(2)
+        .session_timeout(SOON)
+        .set("log.dirs", "/tmp/kafka-logs");
     let cluster = builder.start().await.unwrap();
     cluster.create_topic("t", 1, 2).await.unwrap();
     assert_eq!(cluster.isr("t", 0).len(), 2);

@@ -40,7 +40,10 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
         for number in 0..20 {
             let value = format!("round {round}, record {number}");
             let response = client.produce("t", 0, batch(&[&value])).await;
-            assert_eq!((response.error_code, response.base_offset), (ErrorCode::NONE, expected.len() as i64));
+            assert_eq!(
+                (response.error_code, response.base_offset),
+                (ErrorCode::NONE, expected.len() as i64)
+            );
             expected.push((response.base_offset, value));
         }
         assert_eq!(client.read_all("t", 0, 0).await, expected);
@@ -50,7 +53,10 @@ async fn log_31_acknowledged_records_survive_kills_and_shutdowns() {
             broker.shutdown().await.unwrap();
         }
     }
-    assert!(epochs.is_sorted_by(|one, next| one < next), "each start has a new leader epoch: {epochs:?}");
+    assert!(
+        epochs.is_sorted_by(|one, next| one < next),
+        "each start has a new leader epoch: {epochs:?}"
+    );
     let broker = start(dir.path()).await;
     let mut client = Client::to(&broker).await;
     assert_eq!(client.read_all("t", 0, 0).await, expected);
@@ -65,12 +71,15 @@ async fn log_32_retention_increases_the_log_start_offset() {
     config.retention_check_interval = Duration::from_millis(20);
     let broker = Broker::start(config).await.unwrap();
     let mut client = Client::to(&broker).await;
-    client.create_topic("t", 1, &[("segment.bytes", "1048576"), ("retention.bytes", "1048576")]).await;
+    client
+        .create_topic("t", 1, &[("segment.bytes", "1048576"), ("retention.bytes", "1048576")])
+        .await;
     let large = "x".repeat(400_000);
     for _ in 0..10 {
         assert_eq!(client.produce("t", 0, batch(&[&large])).await.error_code, ErrorCode::NONE);
     }
-    // Each segment has two records, and the two newest segments are kept. The loop ends when retention has deleted the other ones.
+    // Each segment has two records, and the two newest segments are kept. The loop ends when
+    // retention has deleted the other ones.
     let start = 6;
     while client.list_offset("t", 0, -2).await.1 < start {}
     assert_eq!(client.list_offset("t", 0, -1).await.1, 10);
@@ -97,8 +106,10 @@ async fn restarted_broker_has_the_same_port_and_topics() {
 
     let broker = Broker::start(config_on(dir.path(), port)).await.unwrap();
     assert_eq!(broker.address().port(), port);
-    let response =
-        Client::to(&broker).await.call(12, &MetadataRequest { topics: None, ..Default::default() }).await;
+    let response = Client::to(&broker)
+        .await
+        .call(12, &MetadataRequest { topics: None, ..Default::default() })
+        .await;
     assert_eq!(response.topics.len(), 1);
     assert_eq!((response.topics[0].topic_id, response.topics[0].partitions.len()), (id, 3));
 }
@@ -109,7 +120,8 @@ async fn log_of_a_deleted_topic_is_removed_at_the_next_start() {
     let broker = start(dir.path()).await;
     Client::to(&broker).await.create_topic("t", 2, &[]).await;
     broker.shutdown().await.unwrap();
-    // The state after a crash between the decision to delete the topic and the deletion of its logs.
+    // The state after a crash between the decision to delete the topic and the deletion of its
+    // logs.
     edit_state(dir.path(), |state| {
         state["deleting"] = state["topics"].take();
         state["topics"] = serde_json::json!({});
@@ -129,7 +141,8 @@ async fn edit_state(dir: &Path, edit: impl Fn(&mut serde_json::Value)) {
     start(dir).await.shutdown().await.unwrap();
     std::fs::write(&log, "").unwrap();
     let path = dir.join("controller.json");
-    let mut file: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    let mut file: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     edit(&mut file["state"]);
     std::fs::write(&path, file.to_string()).unwrap();
 }
@@ -139,7 +152,9 @@ fn logs_of(dir: &Path, topic: &str) -> Vec<String> {
     let entries = std::fs::read_dir(dir.join("logs")).unwrap();
     let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut found: Vec<_> = names
-        .filter(|name| name.starts_with(&format!("{topic}-")) || name.starts_with(&format!("{topic}.")))
+        .filter(|name| {
+            name.starts_with(&format!("{topic}-")) || name.starts_with(&format!("{topic}."))
+        })
         .collect();
     found.sort();
     found
@@ -182,7 +197,11 @@ async fn damaged_state_files_are_recovered() {
             std::fs::write(&path, damaged).unwrap();
             let broker = start(dir.path()).await;
             assert_eq!(broker.cluster_id(), cluster_id);
-            assert_eq!(Client::to(&broker).await.read_all("t", 0, 0).await, [(0, "a".to_owned())], "{file}");
+            assert_eq!(
+                Client::to(&broker).await.read_all("t", 0, 0).await,
+                [(0, "a".to_owned())],
+                "{file}"
+            );
             broker.shutdown().await.unwrap();
         }
     }
@@ -201,7 +220,8 @@ async fn logs_of_another_cluster_are_not_changed() {
     Client::to(&broker).await.create_topic("t", 1, &[]).await;
     broker.shutdown().await.unwrap();
     let path = dir.path().join("controller.json");
-    let mut state: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    let mut state: serde_json::Value =
+        serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     state["state"]["cluster_id"] = "another".into();
     std::fs::write(&path, state.to_string()).unwrap();
     let error = Broker::start(BrokerConfig::new(dir.path())).await.unwrap_err();
@@ -293,7 +313,10 @@ async fn broker_in_memory_does_not_write_to_disk() {
     config.file_system = disk;
     let broker = Broker::start(config.clone()).await.unwrap();
     Client::to(&broker).await.metadata(&["t"]).await;
-    assert_eq!(Client::to(&broker).await.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
+    assert_eq!(
+        Client::to(&broker).await.produce("t", 0, batch(&["a"])).await.error_code,
+        ErrorCode::NONE
+    );
     broker.shutdown().await.unwrap();
     // With the same memory file system, the broker has the same data.
     let broker = Broker::start(config).await.unwrap();
@@ -310,7 +333,8 @@ async fn shutdown_does_not_wait_for_waiting_fetches() {
     client.send(12, &crate::support::fetch_request("t", 0, 0, 3_600_000)).await;
     // The broker shuts down while the fetch is still waiting.
     broker.shutdown().await.unwrap();
-    // The broker has either read the fetch and sent an empty response, or it has closed the connection.
+    // The broker has either read the fetch and sent an empty response, or it has closed the
+    // connection.
     if let Some(frame) = client.receive_frame().await {
         assert!(frame.len() > 4);
         client.expect_closed().await;
@@ -329,13 +353,17 @@ async fn single_broker_recovers_after_a_disk_failure() {
     client.create_topic("orders", 1, &[]).await;
     assert_eq!(client.produce("orders", 0, batch(&["one"])).await.error_code, ErrorCode::NONE);
     type Break = fn(&DiskFaults, bool);
-    for (fault, value) in [(DiskFaults::set_full as Break, "two"), (DiskFaults::set_failing_syncs, "three")] {
+    for (fault, value) in
+        [(DiskFaults::set_full as Break, "two"), (DiskFaults::set_failing_syncs, "three")]
+    {
         fault(&disk, true);
         let refused = client.produce("orders", 0, batch(&["rejected"])).await;
         assert_eq!(refused.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
         let offline = async {
             let ask = DescribeLogDirsRequest::default();
-            while client.call(4, &ask).await.results[0].error_code != ErrorCode::KAFKA_STORAGE_ERROR {}
+            while client.call(4, &ask).await.results[0].error_code != ErrorCode::KAFKA_STORAGE_ERROR
+            {
+            }
         };
         tokio::time::timeout(SOON, offline).await.unwrap();
         assert_eq!(client.fetch("orders", 0, 0).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);

@@ -40,8 +40,12 @@ async fn like_kafka_01_restarted_broker_answers_only_when_it_has_the_metadata() 
 #[tokio::test]
 async fn like_kafka_01_clients_that_fill_the_connection_limits_do_not_keep_other_brokers_out() {
     let builder = EmbeddedCluster::builder().brokers(3).session_timeout(SOON);
-    let cluster =
-        builder.set("max.connections", "1").set("max.connections.per.ip", "1").start().await.unwrap();
+    let cluster = builder
+        .set("max.connections", "1")
+        .set("max.connections.per.ip", "1")
+        .start()
+        .await
+        .unwrap();
     cluster.kill(2).unwrap();
     cluster.pause(1).unwrap();
     cluster.restart(2).await.unwrap();
@@ -60,8 +64,11 @@ async fn like_kafka_01_clients_that_fill_the_connection_limits_do_not_keep_other
 async fn commit(client: &mut Client, partition_index: i32, retention_time_ms: i64) -> ErrorCode {
     let partition =
         OffsetCommitRequestPartition { partition_index, committed_offset: 7, ..Default::default() };
-    let topic =
-        OffsetCommitRequestTopic { name: "t".into(), partitions: vec![partition], ..Default::default() };
+    let topic = OffsetCommitRequestTopic {
+        name: "t".into(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     let request = OffsetCommitRequest {
         group_id: "g".into(),
         retention_time_ms,
@@ -73,7 +80,8 @@ async fn commit(client: &mut Client, partition_index: i32, retention_time_ms: i6
 
 #[tokio::test]
 async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_metadata() {
-    let cluster = EmbeddedCluster::builder().brokers(1).session_timeout(SOON).start().await.unwrap();
+    let cluster =
+        EmbeddedCluster::builder().brokers(1).session_timeout(SOON).start().await.unwrap();
     cluster.create_topic("t", 1, 1).await.unwrap();
     let mut client = connect(&cluster, 1).await;
     client.coordinator("g").await;
@@ -82,7 +90,14 @@ async fn like_kafka_02_commit_for_a_deleted_topic_fails_on_a_broker_with_old_met
     let updates = Intercept::on(ApiKey::UpdateMetadata).include_inter_broker();
     let _delayed = cluster.intercept(updates, InterceptAction::delay(SOON)).unwrap();
     client
-        .call(5, &DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1, ..Default::default() })
+        .call(
+            5,
+            &DeleteTopicsRequest {
+                topic_names: vec!["t".into()],
+                timeout_ms: 1,
+                ..Default::default()
+            },
+        )
         .await;
     assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::NONE);
     assert_eq!(commit(&mut client, 0, -1).await, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -138,15 +153,28 @@ async fn like_kafka_05_batch_is_stored_and_limited_with_the_codec_of_its_topic()
         ("zstd", Compression::Zstd, ErrorCode::NONE),
         ("producer", Compression::Gzip, ErrorCode::NONE),
     ] {
-        client.create_topic(name, 1, &[("compression.type", name), ("max.message.bytes", "500")]).await;
+        client
+            .create_topic(name, 1, &[("compression.type", name), ("max.message.bytes", "500")])
+            .await;
         client.produce(name, 0, gzip("a")).await;
-        let stored = RecordBatch::parse(&mut client.fetch(name, 0, 0).await.records.unwrap()).unwrap();
-        assert_eq!((stored.header().attributes.compression(), stored.check_crc()), (Ok(codec), Ok(())));
+        let stored =
+            RecordBatch::parse(&mut client.fetch(name, 0, 0).await.records.unwrap()).unwrap();
+        assert_eq!(
+            (stored.header().attributes.compression(), stored.check_crc()),
+            (Ok(codec), Ok(()))
+        );
         assert_eq!(values(stored.into_bytes()), [(0, "a".to_owned())]);
 
         let large = "a".repeat(1_000);
-        assert_eq!(client.produce(name, 0, gzip(&large)).await.error_code, of_large_record, "{name}");
-        assert_eq!(client.produce(name, 0, batch(&[&large])).await.error_code, ErrorCode::MESSAGE_TOO_LARGE);
+        assert_eq!(
+            client.produce(name, 0, gzip(&large)).await.error_code,
+            of_large_record,
+            "{name}"
+        );
+        assert_eq!(
+            client.produce(name, 0, batch(&[&large])).await.error_code,
+            ErrorCode::MESSAGE_TOO_LARGE
+        );
     }
 }
 
@@ -166,7 +194,10 @@ async fn like_kafka_06_incomplete_batch_is_an_invalid_record() {
 async fn like_kafka_07_automatically_created_topic_is_in_the_second_response() {
     let cluster = two_brokers().await;
     let mut client = connect(&cluster, 2).await;
-    assert_eq!(client.metadata(&["t"]).await.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        client.metadata(&["t"]).await.topics[0].error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
     assert_eq!(client.metadata(&["t"]).await.topics[0].partitions.len(), 1);
 }
 
@@ -177,8 +208,11 @@ async fn like_kafka_08_admin_request_reaches_the_controller_also_during_a_failov
     cluster.create_topic("u", 1, 3).await.unwrap();
     let mut client = connect(&cluster, 3).await;
     let mut delete = async |name: &str| {
-        let request =
-            DeleteTopicsRequest { topic_names: vec![name.into()], timeout_ms: 60_000, ..Default::default() };
+        let request = DeleteTopicsRequest {
+            topic_names: vec![name.into()],
+            timeout_ms: 60_000,
+            ..Default::default()
+        };
         client.call(5, &request).await.responses[0].error_code
     };
     assert_eq!(delete("t").await, ErrorCode::NONE);
@@ -227,7 +261,10 @@ async fn check_writes_fail_after(delete: fn(&std::path::Path) -> std::io::Result
 
     // The deletion fails if the broker writes a checkpoint meanwhile.
     eventually(async || delete(dir.path()).map_err(|error| error.to_string())).await;
-    assert_eq!(client.produce("t", 0, batch(&["b"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(
+        client.produce("t", 0, batch(&["b"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
     assert_ne!(commit(&mut client, 0, -1).await, ErrorCode::NONE);
 }
 
@@ -240,7 +277,8 @@ async fn like_kafka_11_error_names_the_trust_store_that_cannot_be_read() {
         [("missing.pem", "none"), ("missing.pem", "required"), ("damaged.pem", "required")]
     {
         let path = dir.path().join(file).display().to_string();
-        let builder = EmbeddedCluster::builder().brokers(1).secured().set("ssl.truststore.location", &path);
+        let builder =
+            EmbeddedCluster::builder().brokers(1).secured().set("ssl.truststore.location", &path);
         let builder = builder.set("listener.name.sasl_ssl.ssl.client.auth", client_auth);
         let error = builder.start().await.unwrap_err().to_string();
         assert!(error.contains("ssl.truststore.location") && error.contains(&path), "{error}");

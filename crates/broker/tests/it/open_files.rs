@@ -75,7 +75,10 @@ async fn broker_recovers_after_a_lack_of_file_descriptors() {
     assert_ne!(refused.error_code, ErrorCode::NONE);
     let reason = refused.error_message.unwrap();
     assert!(reason.contains(if cfg!(windows) { "(os error 4)" } else { "open files" }), "{reason}");
-    assert_eq!(client.produce("t", 0, batch(&["rejected"])).await.error_code, ErrorCode::KAFKA_STORAGE_ERROR);
+    assert_eq!(
+        client.produce("t", 0, batch(&["rejected"])).await.error_code,
+        ErrorCode::KAFKA_STORAGE_ERROR
+    );
 
     disk.limit_open_files(None);
     assert_eq!(client.produce("t", 0, batch(&["two"])).await.base_offset, 1);

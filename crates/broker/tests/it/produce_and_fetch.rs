@@ -40,7 +40,10 @@ async fn all_versions_of_produce_and_fetch_work() {
         }
         let response = client.call(version, &request).await;
         let outcome = &response.responses[0].partition_responses[0];
-        assert_eq!((outcome.error_code, outcome.base_offset), (ErrorCode::NONE, expected.len() as i64));
+        assert_eq!(
+            (outcome.error_code, outcome.base_offset),
+            (ErrorCode::NONE, expected.len() as i64)
+        );
         expected.push((outcome.base_offset, value));
     }
     for version in 4..=18 {
@@ -67,7 +70,8 @@ async fn compressed_batches_are_stored_unchanged() {
     }
     let mut offset = 0;
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-        let sent = Bytes::from(builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default()));
+        let sent =
+            Bytes::from(builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default()));
         let outcome = client.produce("t", 0, sent.clone()).await;
         assert_eq!((outcome.error_code, outcome.base_offset), (ErrorCode::NONE, offset));
         let fetched = client.fetch("t", 0, offset).await.records.unwrap();
@@ -76,8 +80,9 @@ async fn compressed_batches_are_stored_unchanged() {
         offset += 100;
     }
     // Zstd needs version 7 of Produce.
-    let zstd =
-        Bytes::from(builder.compress(Compression::Zstd, None, Vec::new()).unwrap().seal(Seal::default()));
+    let zstd = Bytes::from(
+        builder.compress(Compression::Zstd, None, Vec::new()).unwrap().seal(Seal::default()),
+    );
     let response = client.call(6, &produce_request("t", 0, zstd, -1)).await;
     let outcome = &response.responses[0].partition_responses[0];
     assert_eq!(outcome.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
@@ -85,8 +90,11 @@ async fn compressed_batches_are_stored_unchanged() {
 
 #[tokio::test]
 async fn invalid_batches_get_the_same_errors_as_in_kafka() {
-    let (_dir, _broker, mut client) =
-        broker_with_topic(&[("max.message.bytes", "1000"), ("message.timestamp.after.max.ms", "1000")]).await;
+    let (_dir, _broker, mut client) = broker_with_topic(&[
+        ("max.message.bytes", "1000"),
+        ("message.timestamp.after.max.ms", "1000"),
+    ])
+    .await;
     let good = batch(&["a"]);
 
     let mut bad_crc = good.to_vec();
@@ -112,7 +120,11 @@ async fn invalid_batches_get_the_same_errors_as_in_kafka() {
         ("no records", Bytes::new(), ErrorCode::INVALID_RECORD),
         ("too large", large, ErrorCode::MESSAGE_TOO_LARGE),
         ("from the future", early.seal(Seal::default()).into(), ErrorCode::INVALID_TIMESTAMP),
-        ("transaction", sealed(&["a"], transactional), ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+        (
+            "transaction",
+            sealed(&["a"], transactional),
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ),
     ];
     for (what, records, expected) in cases {
         let outcome = client.produce("t", 0, records).await;
@@ -125,14 +137,24 @@ async fn invalid_batches_get_the_same_errors_as_in_kafka() {
         ("unknown", 0, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         ("__consumer_offsets", 0, ErrorCode::INVALID_TOPIC_EXCEPTION),
     ] {
-        assert_eq!(client.produce(topic, partition, good.clone()).await.error_code, expected, "{topic}");
+        assert_eq!(
+            client.produce(topic, partition, good.clone()).await.error_code,
+            expected,
+            "{topic}"
+        );
     }
     let response = client.call(9, &produce_request("t", 0, good.clone(), 2)).await;
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::INVALID_REQUIRED_ACKS);
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code,
+        ErrorCode::INVALID_REQUIRED_ACKS
+    );
     let mut unknown_id = produce_request("", 0, good, -1);
     unknown_id.topic_data[0].topic_id = milena_protocol::Uuid([7; 16]);
     let response = client.call(13, &unknown_id).await;
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code,
+        ErrorCode::UNKNOWN_TOPIC_ID
+    );
 
     assert_eq!(client.fetch("t", 0, 0).await.high_watermark, 0, "a rejected batch was stored");
 }
@@ -169,13 +191,19 @@ async fn replication_29_sequences_are_checked_per_producer() {
     assert!(id >= 0);
     for sequence in 0..7 {
         let response = client.produce("t", 0, idempotent(&["a"], id, 3, sequence)).await;
-        assert_eq!((response.error_code, response.base_offset), (ErrorCode::NONE, i64::from(sequence)));
+        assert_eq!(
+            (response.error_code, response.base_offset),
+            (ErrorCode::NONE, i64::from(sequence))
+        );
     }
     let checks = async |client: &mut Client| {
         // The last five batches are known. They are acknowledged again with their original offsets.
         for sequence in 2..7 {
             let again = client.produce("t", 0, idempotent(&["a"], id, 3, sequence)).await;
-            assert_eq!((again.error_code, again.base_offset), (ErrorCode::NONE, i64::from(sequence)));
+            assert_eq!(
+                (again.error_code, again.base_offset),
+                (ErrorCode::NONE, i64::from(sequence))
+            );
         }
         let gap = client.produce("t", 0, idempotent(&["a"], id, 3, 8)).await;
         assert_eq!(gap.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -183,7 +211,11 @@ async fn replication_29_sequences_are_checked_per_producer() {
         assert_eq!(new_epoch_not_from_0.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
         let old_epoch = client.produce("t", 0, idempotent(&["a"], id, 2, 7)).await;
         assert_eq!(old_epoch.error_code, ErrorCode::INVALID_PRODUCER_EPOCH);
-        assert_eq!(client.list_offset("t", 0, -1).await.1, 7, "a rejected or duplicate batch was appended");
+        assert_eq!(
+            client.list_offset("t", 0, -1).await.1,
+            7,
+            "a rejected or duplicate batch was appended"
+        );
     };
     checks(&mut client).await;
 
@@ -200,7 +232,8 @@ async fn replication_29_sequences_are_checked_per_producer() {
 
 #[tokio::test]
 async fn log_append_time_is_the_time_of_the_broker() {
-    let (_dir, _broker, mut client) = broker_with_topic(&[("message.timestamp.type", "LogAppendTime")]).await;
+    let (_dir, _broker, mut client) =
+        broker_with_topic(&[("message.timestamp.type", "LogAppendTime")]).await;
     let mut builder = BatchBuilder::new(Vec::new());
     builder.append(1_000, None, Some(b"a"), &[]);
     let before = now_ms();
@@ -224,11 +257,14 @@ async fn fetch_limits_apply_after_the_first_batch() {
     let fetch = async |client: &mut Client, max_bytes: i32, partition_max_bytes: i32| {
         let mut request = fetch_request("t", 0, 0, 0);
         request.max_bytes = max_bytes;
-        let partition = |partition| FetchPartition { partition, partition_max_bytes, ..Default::default() };
+        let partition =
+            |partition| FetchPartition { partition, partition_max_bytes, ..Default::default() };
         request.topics[0].partitions = vec![partition(0), partition(1)];
         let response = client.call(11, &request).await;
-        let counts =
-            response.responses[0].partitions.iter().map(|p| values(p.records.clone().unwrap()).len());
+        let counts = response.responses[0]
+            .partitions
+            .iter()
+            .map(|p| values(p.records.clone().unwrap()).len());
         counts.collect::<Vec<_>>()
     };
     assert_eq!(fetch(&mut client, i32::MAX, i32::MAX).await, [3, 3]);
@@ -268,7 +304,10 @@ async fn fetch_returns_the_same_errors_as_kafka() {
     let mut request = fetch_request("t", 0, 0, 0);
     request.replica_id = 2;
     let response = client.call(12, &request).await;
-    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    assert_eq!(
+        response.responses[0].partitions[0].error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -283,14 +322,20 @@ async fn broker_without_a_replica_returns_the_leader() {
     let produced = client.call(12, &produce_request("t", 0, batch(&["a"]), 1)).await;
     let response = &produced.responses[0].partition_responses[0];
     assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((response.current_leader.leader_id, produced.node_endpoints[0].node_id), (leader, leader));
+    assert_eq!(
+        (response.current_leader.leader_id, produced.node_endpoints[0].node_id),
+        (leader, leader)
+    );
     let topic_id = client.metadata(&["t"]).await.topics[0].topic_id;
     let mut request = fetch_request("t", 0, 0, 0);
     (request.topics[0].topic, request.topics[0].topic_id) = (String::new(), topic_id);
     let fetched = client.call(17, &request).await;
     let response = &fetched.responses[0].partitions[0];
     assert_eq!(response.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!((response.current_leader.leader_id, fetched.node_endpoints[0].node_id), (leader, leader));
+    assert_eq!(
+        (response.current_leader.leader_id, fetched.node_endpoints[0].node_id),
+        (leader, leader)
+    );
     assert_eq!(client.fetch("t", 0, 0).await.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(client.list_offset("t", 0, -1).await.0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(client.fetch("t", 1, 0).await.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
@@ -306,12 +351,18 @@ async fn fetch_waits_for_min_bytes() {
     producer.produce("t", 1, batch(&["a"])).await;
     let (answered, response) = tokio::time::timeout(
         SOON,
-        client.receive::<milena_protocol::messages::FetchResponse>(milena_protocol::ApiKey::Fetch, 12),
+        client.receive::<milena_protocol::messages::FetchResponse>(
+            milena_protocol::ApiKey::Fetch,
+            12,
+        ),
     )
     .await
     .unwrap();
     assert_eq!(answered, id);
-    assert_eq!(values(response.responses[0].partitions[0].records.clone().unwrap()), [(0, "a".to_owned())]);
+    assert_eq!(
+        values(response.responses[0].partitions[0].records.clone().unwrap()),
+        [(0, "a".to_owned())]
+    );
 
     // min_bytes needs two more batches.
     let size = batch(&["b"]).len() as i32;
@@ -320,8 +371,9 @@ async fn fetch_waits_for_min_bytes() {
     client.send(12, &request).await;
     producer.produce("t", 1, batch(&["b"])).await;
     producer.produce("t", 1, batch(&["c"])).await;
-    let (_, response) =
-        client.receive::<milena_protocol::messages::FetchResponse>(milena_protocol::ApiKey::Fetch, 12).await;
+    let (_, response) = client
+        .receive::<milena_protocol::messages::FetchResponse>(milena_protocol::ApiKey::Fetch, 12)
+        .await;
     assert_eq!(values(response.responses[0].partitions[0].records.clone().unwrap()).len(), 2);
 }
 
@@ -330,7 +382,10 @@ async fn fetch_from_an_older_segment_does_not_wait_for_min_bytes() {
     let (_dir, _broker, mut client) = broker_with_topic(&[("segment.bytes", "1048576")]).await;
     let half_a_segment = "x".repeat(600_000);
     for _ in 0..2 {
-        assert_eq!(client.produce("t", 1, batch(&[&half_a_segment])).await.error_code, ErrorCode::NONE);
+        assert_eq!(
+            client.produce("t", 1, batch(&[&half_a_segment])).await.error_code,
+            ErrorCode::NONE
+        );
     }
     let request = FetchRequest { min_bytes: i32::MAX, ..fetch_request("t", 1, 0, 3_600_000) };
     let response = tokio::time::timeout(SOON, client.call(12, &request)).await.unwrap();
@@ -349,7 +404,10 @@ async fn fetch_without_records_ends_after_max_wait_ms() {
     let response = client.call(12, &fetch_request("t", 0, 0, 50)).await;
     assert!(started.elapsed() >= Duration::from_millis(50));
     let outcome = &response.responses[0].partitions[0];
-    assert_eq!((outcome.error_code, outcome.records.clone()), (ErrorCode::NONE, Some(Bytes::new())));
+    assert_eq!(
+        (outcome.error_code, outcome.records.clone()),
+        (ErrorCode::NONE, Some(Bytes::new()))
+    );
 }
 
 #[tokio::test]
@@ -377,11 +435,13 @@ async fn list_offsets_finds_offsets_by_position_and_timestamp() {
 #[tokio::test]
 async fn list_offsets_refuses_a_repeated_partition() {
     let (_dir, _broker, mut client) = broker_with_topic(&[]).await;
-    let partitions =
-        [0, 1, 0].map(|partition_index| ListOffsetsPartition { partition_index, ..Default::default() });
+    let partitions = [0, 1, 0]
+        .map(|partition_index| ListOffsetsPartition { partition_index, ..Default::default() });
     let topics = vec![ListOffsetsTopic { name: "t".to_owned(), partitions: partitions.into() }];
-    let response = client.call(8, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }).await;
-    let codes: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
+    let response =
+        client.call(8, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }).await;
+    let codes: Vec<_> =
+        response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
 }
 
@@ -420,7 +480,9 @@ async fn large_fetch_from_a_slow_disk_does_not_block_other_clients() {
     let (release, held) = std::sync::mpsc::channel::<()>();
     let held = Mutex::new(Some(held));
     disk.on_operation(move |operation, path| {
-        if operation == FsOperation::Read && path.extension().is_some_and(|extension| extension == "log") {
+        if operation == FsOperation::Read
+            && path.extension().is_some_and(|extension| extension == "log")
+        {
             // If the read blocked the only runtime thread, the bystander would get no response.
             if let Some(held) = held.lock().unwrap().take() {
                 held.recv_timeout(SOON).unwrap();

@@ -4,13 +4,15 @@ use std::path::Path;
 
 use milena_broker::{Broker, BrokerConfig};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use milena_protocol::messages::{
-    DescribeConfigsRequest, DescribeConfigsResource, IncrementalAlterConfigsRequest, JoinGroupRequest,
-    JoinGroupRequestProtocol, OffsetCommitRequest,
+    DescribeConfigsRequest, DescribeConfigsResource, IncrementalAlterConfigsRequest,
+    JoinGroupRequest, JoinGroupRequestProtocol, OffsetCommitRequest,
 };
 
 use crate::support::{Client, SOON, idempotent};
@@ -29,12 +31,17 @@ async fn min_session_timeout_setting_is_applied() {
     let broker = start(dir.path(), &[("group.min.session.timeout.ms", "100")]).await;
     let mut client = Client::to(&broker).await;
     client.coordinator("g").await;
-    for (session_timeout_ms, expected) in [(100, ErrorCode::NONE), (99, ErrorCode::INVALID_SESSION_TIMEOUT)] {
+    for (session_timeout_ms, expected) in
+        [(100, ErrorCode::NONE), (99, ErrorCode::INVALID_SESSION_TIMEOUT)]
+    {
         let join = JoinGroupRequest {
             group_id: format!("g{session_timeout_ms}"),
             session_timeout_ms,
             protocol_type: "consumer".to_owned(),
-            protocols: vec![JoinGroupRequestProtocol { name: "range".to_owned(), ..Default::default() }],
+            protocols: vec![JoinGroupRequestProtocol {
+                name: "range".to_owned(),
+                ..Default::default()
+            }],
             ..Default::default()
         };
         assert_eq!(client.call(3, &join).await.error_code, expected, "{session_timeout_ms}");
@@ -48,7 +55,9 @@ async fn max_offset_metadata_setting_is_applied() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     client.coordinator("g").await;
-    for (metadata, expected) in [("abc", ErrorCode::NONE), ("abcd", ErrorCode::OFFSET_METADATA_TOO_LARGE)] {
+    for (metadata, expected) in
+        [("abc", ErrorCode::NONE), ("abcd", ErrorCode::OFFSET_METADATA_TOO_LARGE)]
+    {
         let partition = OffsetCommitRequestPartition {
             committed_metadata: Some(metadata.to_owned()),
             ..Default::default()
@@ -77,7 +86,10 @@ async fn idle_producer_state_expires() {
     let broker = start(dir.path(), &[("producer.id.expiration.ms", "1"), often]).await;
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
-    assert_eq!(client.produce("t", 0, idempotent(&["a"], 7, 0, 0)).await.error_code, ErrorCode::NONE);
+    assert_eq!(
+        client.produce("t", 0, idempotent(&["a"], 7, 0, 0)).await.error_code,
+        ErrorCode::NONE
+    );
     let forgotten = async {
         loop {
             match client.produce("t", 0, idempotent(&["b"], 7, 0, 5)).await.error_code {
@@ -95,14 +107,22 @@ async fn idle_producer_state_expires() {
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 
 /// Sets a setting of group `g`, or deletes it.
-async fn alter_group(broker: &Broker, name: &str, value: Option<&str>, validate_only: bool) -> ErrorCode {
+async fn alter_group(
+    broker: &Broker,
+    name: &str,
+    value: Option<&str>,
+    validate_only: bool,
+) -> ErrorCode {
     let config = AlterableConfig {
         name: name.to_owned(),
         config_operation: value.is_none().into(),
         value: value.map(str::to_owned),
     };
-    let group =
-        AlterConfigsResource { resource_type: 32, resource_name: "g".to_owned(), configs: vec![config] };
+    let group = AlterConfigsResource {
+        resource_type: 32,
+        resource_name: "g".to_owned(),
+        configs: vec![config],
+    };
     let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only };
     Client::to(broker).await.call(1, &request).await.responses[0].error_code
 }
@@ -110,10 +130,14 @@ async fn alter_group(broker: &Broker, name: &str, value: Option<&str>, validate_
 /// The session timeout of group `g`, and its source.
 async fn session_timeout(broker: &Broker) -> (i32, i8) {
     let configuration_keys = Some(vec![SESSION_TIMEOUT.to_owned()]);
-    let group =
-        DescribeConfigsResource { resource_type: 32, resource_name: "g".to_owned(), configuration_keys };
+    let group = DescribeConfigsResource {
+        resource_type: 32,
+        resource_name: "g".to_owned(),
+        configuration_keys,
+    };
     let request = DescribeConfigsRequest { resources: vec![group], ..Default::default() };
-    let config = Client::to(broker).await.call(4, &request).await.results.remove(0).configs.remove(0);
+    let config =
+        Client::to(broker).await.call(4, &request).await.results.remove(0).configs.remove(0);
     (config.value.unwrap().parse().unwrap(), config.config_source)
 }
 
@@ -151,11 +175,15 @@ async fn admin_29_kerberos_login_setting_needs_no_listener() {
     let broker = start(dir.path(), &[("node.id", "1")]).await;
     for (value, expected) in [("58000", ErrorCode::NONE), ("soon", ErrorCode::INVALID_REQUEST)] {
         let name = "sasl.kerberos.min.time.before.relogin".to_owned();
-        let configs = vec![AlterableConfig { name, config_operation: 0, value: Some(value.to_owned()) }];
+        let configs =
+            vec![AlterableConfig { name, config_operation: 0, value: Some(value.to_owned()) }];
         let resources =
             vec![AlterConfigsResource { resource_type: 4, resource_name: "1".to_owned(), configs }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
-        assert_eq!(Client::to(&broker).await.call(1, &request).await.responses[0].error_code, expected);
+        assert_eq!(
+            Client::to(&broker).await.call(1, &request).await.responses[0].error_code,
+            expected
+        );
     }
 }
 
@@ -169,7 +197,8 @@ async fn admin_28_unknown_topic_setting_has_kafkas_text() {
         config_operation: 0,
         value: Some("1".to_owned()),
     }];
-    let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: "t".to_owned(), configs }];
+    let resources =
+        vec![AlterConfigsResource { resource_type: 2, resource_name: "t".to_owned(), configs }];
     let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
     let response = Client::to(&broker).await.call(1, &request).await.responses.remove(0);
     assert_eq!(response.error_code, ErrorCode::INVALID_CONFIG);
@@ -195,8 +224,11 @@ async fn error_about_a_very_long_name_or_value_is_sent() {
             config_operation: 0,
             value: Some(value.to_owned()),
         }];
-        let resources =
-            vec![AlterConfigsResource { resource_type, resource_name: resource_name.to_owned(), configs }];
+        let resources = vec![AlterConfigsResource {
+            resource_type,
+            resource_name: resource_name.to_owned(),
+            configs,
+        }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         messages.push(client.call(0, &request).await.responses.remove(0).error_message.unwrap());
     }

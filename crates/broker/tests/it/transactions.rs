@@ -16,7 +16,8 @@ const GROUP_COORDINATOR: (&str, i32) = ("__consumer_offsets", 1);
 const RETRIED: [&str; 6] =
     ["NOT_COORDINATOR", "COORDINATOR_", "CONCURRENT_", "NOT_LEADER", "NOT_ENOUGH", "TIMED_OUT"];
 
-/// The producer with the transactional id `y`, on a cluster whose topic `t` has one partition for each broker.
+/// The producer with the transactional id `y`, on a cluster whose topic `t` has one partition for
+/// each broker.
 struct Producer {
     cluster: EmbeddedCluster,
     is_v2: bool,
@@ -31,9 +32,14 @@ impl Producer {
     }
 
     async fn start_with(brokers: i16, version: i16, session_timeout: Duration) -> Self {
-        let builder = EmbeddedCluster::builder().brokers(brokers.into()).session_timeout(session_timeout);
+        let builder =
+            EmbeddedCluster::builder().brokers(brokers.into()).session_timeout(session_timeout);
         Self::start_on(
-            builder.configure(move |config| config.transactions.version = version).start().await.unwrap(),
+            builder
+                .configure(move |config| config.transactions.version = version)
+                .start()
+                .await
+                .unwrap(),
             brokers,
             version,
         )
@@ -44,7 +50,11 @@ impl Producer {
         cluster.create_topic("t", brokers.into(), brokers).await.unwrap();
         let mut producer = Self { cluster, is_v2: version == 2, id: -1, epoch: -1 };
         producer
-            .call(("t", 0), 3, &FindCoordinatorRequest { key: "y".into(), key_type: 1, ..Default::default() })
+            .call(
+                ("t", 0),
+                3,
+                &FindCoordinatorRequest { key: "y".into(), key_type: 1, ..Default::default() },
+            )
             .await;
         let init = InitProducerIdRequest {
             transactional_id: Some("y".into()),
@@ -57,8 +67,9 @@ impl Producer {
     }
 
     async fn connect(&self, (topic, partition): (&str, i32)) -> Client {
-        let leader =
-            || self.cluster.leader(topic, partition).filter(|id| self.cluster.running().contains(id));
+        let leader = || {
+            self.cluster.leader(topic, partition).filter(|id| self.cluster.running().contains(id))
+        };
         let leader = eventually(async || leader().ok_or(format!("{topic} has no leader"))).await;
         Client::connect(
             self.cluster.bootstrap().split(',').nth(leader as usize - 1).unwrap().parse().unwrap(),
@@ -117,7 +128,10 @@ impl Producer {
             self.add(3, partitions).await;
         }
         for partition in partitions {
-            assert_eq!(self.produce(if self.is_v2 { 12 } else { 11 }, *partition, 0).await, ErrorCode::NONE);
+            assert_eq!(
+                self.produce(if self.is_v2 { 12 } else { 11 }, *partition, 0).await,
+                ErrorCode::NONE
+            );
         }
     }
 
@@ -146,25 +160,36 @@ impl Producer {
         .await;
     }
 
-    /// Waits for a last stable offset. Returns the epochs of the batches before it, and the first offsets of aborted transactions.
+    /// Waits for a last stable offset. Returns the epochs of the batches before it, and the first
+    /// offsets of aborted transactions.
     async fn read_committed(&self, partition: i32, stable: i64) -> (Vec<i16>, Vec<i64>) {
         let request = FetchRequest { isolation_level: 1, ..fetch_request("t", partition, 0, 0) };
         let data = eventually(async || {
-            let data =
-                self.call(("t", partition), 12, &request).await.responses.remove(0).partitions.remove(0);
+            let data = self
+                .call(("t", partition), 12, &request)
+                .await
+                .responses
+                .remove(0)
+                .partitions
+                .remove(0);
             if data.last_stable_offset >= stable { Ok(data) } else { Err(format!("{data:?}")) }
         })
         .await;
-        let epochs =
-            RecordBatches::new(data.records.unwrap()).map(|batch| batch.unwrap().header().producer_epoch);
+        let epochs = RecordBatches::new(data.records.unwrap())
+            .map(|batch| batch.unwrap().header().producer_epoch);
         (
             epochs.collect(),
             data.aborted_transactions.unwrap().iter().map(|aborted| aborted.first_offset).collect(),
         )
     }
 
-    async fn commit_offset(&self, member_id: &str, generation_id_or_member_epoch: i32) -> ErrorCode {
-        let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset: 9, ..Default::default() }];
+    async fn commit_offset(
+        &self,
+        member_id: &str,
+        generation_id_or_member_epoch: i32,
+    ) -> ErrorCode {
+        let partitions =
+            vec![TxnOffsetCommitRequestPartition { committed_offset: 9, ..Default::default() }];
         let request = TxnOffsetCommitRequest {
             transactional_id: "y".into(),
             group_id: "g".into(),
@@ -173,17 +198,27 @@ impl Producer {
             generation_id_or_member_epoch,
             member_id: member_id.into(),
             group_instance_id: None,
-            topics: vec![TxnOffsetCommitRequestTopic { name: "t".into(), partitions, ..Default::default() }],
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: "t".into(),
+                partitions,
+                ..Default::default()
+            }],
         };
         self.connect(("t", 0)).await.coordinator("g").await;
-        self.call(GROUP_COORDINATOR, if self.is_v2 { 5 } else { 4 }, &request).await.topics[0].partitions[0]
+        self.call(GROUP_COORDINATOR, if self.is_v2 { 5 } else { 4 }, &request).await.topics[0]
+            .partitions[0]
             .error_code
     }
 
     async fn committed(&self, require_stable: bool) -> (ErrorCode, i64) {
-        let topics = Some(vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }]);
-        let request =
-            OffsetFetchRequest { group_id: "g".into(), topics, require_stable, ..Default::default() };
+        let topics =
+            Some(vec![OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] }]);
+        let request = OffsetFetchRequest {
+            group_id: "g".into(),
+            topics,
+            require_stable,
+            ..Default::default()
+        };
         let found = &self.call(GROUP_COORDINATOR, 7, &request).await.topics[0].partitions[0];
         (found.error_code, found.committed_offset)
     }
@@ -207,7 +242,8 @@ async fn kill_coordinator(version: i16, is_decided: bool, commit: bool) -> Vec<V
     let mut producer = Producer::start_with(3, version, Duration::from_secs(2)).await;
     producer.write(&[0, 1, 2]).await;
     let refuse = InterceptAction::error(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    let no_markers = producer.cluster.intercept(Intercept::on(ApiKey::WriteTxnMarkers), refuse).unwrap();
+    let no_markers =
+        producer.cluster.intercept(Intercept::on(ApiKey::WriteTxnMarkers), refuse).unwrap();
     if is_decided {
         producer.end(commit).await;
     }
@@ -259,10 +295,14 @@ async fn transactions_40_unreachable_coordinator_is_retriable() {
         .find(|number| cluster.leader("t", *number) != cluster.leader(COORDINATOR.0, COORDINATOR.1))
         .unwrap();
     let refuse = InterceptAction::error(ErrorCode::NOT_COORDINATOR);
-    let fault =
-        cluster.intercept(Intercept::on(ApiKey::AddPartitionsToTxn).include_inter_broker(), refuse).unwrap();
+    let fault = cluster
+        .intercept(Intercept::on(ApiKey::AddPartitionsToTxn).include_inter_broker(), refuse)
+        .unwrap();
     let response = producer.connect(("t", remote)).await.call(12, &producer.batch(remote, 0)).await;
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code,
+        ErrorCode::NOT_ENOUGH_REPLICAS
+    );
     drop(fault);
     assert_eq!(producer.produce(12, remote, 1).await, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     producer.write(&[remote]).await;
@@ -270,7 +310,8 @@ async fn transactions_40_unreachable_coordinator_is_retriable() {
 
 #[tokio::test]
 async fn transactions_40_only_version_2_requires_sequence_0() {
-    for (version, expected) in [(1, ErrorCode::NONE), (2, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)] {
+    for (version, expected) in [(1, ErrorCode::NONE), (2, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)]
+    {
         assert_eq!(Producer::start(1, version).await.produce(12, 0, 1).await, expected);
     }
 }
@@ -287,15 +328,19 @@ async fn transactions_40_leader_waits_only_to_add_a_partition() {
     let busy = move |_: &AddPartitionsToTxnRequest| {
         use add_partitions_to_txn_response::*;
         let partition_error_code = ErrorCode::CONCURRENT_TRANSACTIONS;
-        let result = AddPartitionsToTxnPartitionResult { partition_index: remote, partition_error_code };
-        let topic = AddPartitionsToTxnTopicResult { name: "t".into(), results_by_partition: vec![result] };
-        let result = AddPartitionsToTxnResult { transactional_id: "y".into(), topic_results: vec![topic] };
+        let result =
+            AddPartitionsToTxnPartitionResult { partition_index: remote, partition_error_code };
+        let topic =
+            AddPartitionsToTxnTopicResult { name: "t".into(), results_by_partition: vec![result] };
+        let result =
+            AddPartitionsToTxnResult { transactional_id: "y".into(), topic_results: vec![topic] };
         AddPartitionsToTxnResponse { results_by_transaction: vec![result], ..Default::default() }
     };
     for (version, expected) in [(11, ErrorCode::TRANSACTION_ABORTABLE), (12, ErrorCode::NONE)] {
         let once = Intercept::on(ApiKey::AddPartitionsToTxn).include_inter_broker().times(1);
         let _fault = cluster.intercept(once, InterceptAction::respond(busy)).unwrap();
-        let response = producer.connect(("t", remote)).await.call(version, &producer.batch(remote, 0)).await;
+        let response =
+            producer.connect(("t", remote)).await.call(version, &producer.batch(remote, 0)).await;
         assert_eq!(response.responses[0].partition_responses[0].error_code, expected);
     }
 }
@@ -312,8 +357,12 @@ async fn transactions_43_readers_stop_at_the_open_transaction() {
     for (isolation_level, latest) in [(0, 7), (1, 6)] {
         let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
         let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
-        let request = ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
-        assert_eq!(producer.call(("t", 0), 8, &request).await.topics[0].partitions[0].offset, latest);
+        let request =
+            ListOffsetsRequest { replica_id: -1, isolation_level, topics, ..Default::default() };
+        assert_eq!(
+            producer.call(("t", 0), 8, &request).await.topics[0].partitions[0].offset,
+            latest
+        );
     }
 }
 
@@ -326,7 +375,14 @@ async fn transactions_48_ids_are_listed_and_described() {
     let all = ListTransactionsRequest::default;
     for (request, listed, unknown) in [
         (all(), 1, 0),
-        (ListTransactionsRequest { state_filters: vec!["Ongoing".into(), "Open".into()], ..all() }, 1, 1),
+        (
+            ListTransactionsRequest {
+                state_filters: vec!["Ongoing".into(), "Open".into()],
+                ..all()
+            },
+            1,
+            1,
+        ),
         (ListTransactionsRequest { state_filters: vec!["Dead".into()], ..all() }, 0, 0),
         (ListTransactionsRequest { producer_id_filters: vec![producer.id + 1], ..all() }, 0, 0),
         (ListTransactionsRequest { duration_filter: 600_000, ..all() }, 0, 0),
@@ -394,11 +450,16 @@ async fn client_adds_partitions_with_the_version_of_brokers() {
             verify_only: false,
             topics: vec![AddPartitionsToTxnTopic { name: "t".into(), partitions: vec![partition] }],
         };
-        let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
+        let request =
+            AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
         let response = producer.call(COORDINATOR, 5, &request).await;
-        response.results_by_transaction[0].topic_results[0].results_by_partition[0].partition_error_code
+        response.results_by_transaction[0].topic_results[0].results_by_partition[0]
+            .partition_error_code
     };
-    assert_eq!([add(99).await, add(0).await], [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]);
+    assert_eq!(
+        [add(99).await, add(0).await],
+        [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::NONE]
+    );
     assert_eq!(producer.produce(11, 0, 0).await, ErrorCode::NONE);
     producer.end(true).await;
     assert_eq!(producer.read_committed(0, 2).await.1, [0_i64; 0]);

@@ -3,8 +3,15 @@
 use std::str::FromStr;
 
 /// The placeholders that the check fills in itself.
-const RESERVED_NAMES: [&str; 7] =
-    ["bootstrap", "ca-file", "client-properties", "container", "dir", "scenario", "schema-registry"];
+const RESERVED_NAMES: [&str; 7] = [
+    "bootstrap",
+    "ca-file",
+    "client-properties",
+    "container",
+    "dir",
+    "scenario",
+    "schema-registry",
+];
 
 /// A database or an API that the program reaches by TCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +42,8 @@ impl FromStr for Dependency {
         const EXPECTED: &str = "expected NAME=HOST:PORT, such as db=localhost:5432";
         let (name, address) = text.split_once('=').ok_or(EXPECTED)?;
         let (host, port) = address.rsplit_once(':').ok_or(EXPECTED)?;
-        let (host, forbidden) = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        let (host, forbidden) = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']'))
+        {
             Some(ipv6) => (ipv6, "/@ "),
             None => (host, "/@ :"),
         };
@@ -68,9 +76,18 @@ mod tests {
 
     #[test]
     fn check_34_invalid_dependency_is_rejected() {
-        for text in
-            ["db", "h:1", "=h:1", "db=h", "db=:1", "db=h:0", "db=::1", "db=pg://h:1", "a.b=h:1", "dir=h:1"]
-        {
+        for text in [
+            "db",
+            "h:1",
+            "=h:1",
+            "db=h",
+            "db=:1",
+            "db=h:0",
+            "db=::1",
+            "db=pg://h:1",
+            "a.b=h:1",
+            "dir=h:1",
+        ] {
             assert!(text.parse::<Dependency>().is_err(), "{text}");
         }
     }

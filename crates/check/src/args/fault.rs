@@ -13,7 +13,8 @@ pub(crate) enum Fault {
     SessionExpires,
     RecordsExpire,
     Dependency(DependencyFault),
-    /// The commands of `--break` and `--repair` make a dependency fail the work, although it accepts connections.
+    /// The commands of `--break` and `--repair` make a dependency fail the work, although it
+    /// accepts connections.
     BrokenDependency,
     /// A scenario of the cluster.
     Cluster(Scenario),
@@ -40,7 +41,8 @@ pub(crate) enum DependencyFault {
 }
 
 impl Fault {
-    /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it takes.
+    /// `interop/check/run.py quick` shows what each fault finds in the collection, and how long it
+    /// takes.
     const QUICK: [Self; 11] = [
         Self::Dependency(DependencyFault::Outage),
         Self::BrokenDependency,
@@ -55,8 +57,9 @@ impl Fault {
         Self::Cluster(Scenario::UnreplicatedLeaderDies),
     ];
 
-    /// All faults in the order of a check. Those of `--quick` come first, and among them those that find the most mistakes in the least
-    /// time, so that `--fail-fast` ends early. A swallowed error is the most common mistake of a program that has a dependency.
+    /// All faults in the order of a check. Those of `--quick` come first, and among them those that
+    /// find the most mistakes in the least time, so that `--fail-fast` ends early. A swallowed
+    /// error is the most common mistake of a program that has a dependency.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         use CrashPoint::*;
 
@@ -69,7 +72,8 @@ impl Fault {
             Self::SessionExpires,
             Self::RecordsExpire,
         ];
-        let scenarios = Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
+        let scenarios =
+            Scenario::ALL.into_iter().filter(|scenario| *scenario != Scenario::ClientCrashes);
         let slow_scenarios = scenarios.map(Self::Cluster).filter(|fault| !fault.is_quick());
         Self::QUICK.into_iter().chain(slow).chain(slow_scenarios)
     }
@@ -92,8 +96,9 @@ impl Fault {
 
     /// Whether a program may answer this fault by stopping its work until it is restarted.
     ///
-    /// An error of authorization needs an operator, so a program may give up. A dependency comes back by itself, and nothing in production
-    /// would restart a process that stays alive without using it again.
+    /// An error of authorization needs an operator, so a program may give up. A dependency comes
+    /// back by itself, and nothing in production would restart a process that stays alive without
+    /// using it again.
     pub(crate) fn allows_stopping(self) -> bool {
         self == Self::RefusedWrites
     }
@@ -111,7 +116,8 @@ impl Fault {
         match self {
             Self::Crash(AfterCommit) => (
                 "crash-after-commit",
-                "the program is killed just after an offset commit, at times while its writes are held",
+                "the program is killed just after an offset commit, at times while its writes are \
+                 held",
             ),
             Self::Crash(BeforeCommit) => (
                 "crash-before-commit",
@@ -119,44 +125,54 @@ impl Fault {
             ),
             Self::Crash(BeforeWrite) => (
                 "crash-before-write",
-                "the program is killed when a write arrives, at times after waiting for it for 32 s, and the write is dropped",
+                "the program is killed when a write arrives, at times after waiting for it for 32 \
+                 s, and the write is dropped",
             ),
-            Self::Crash(AfterWrite) => {
-                ("crash-after-write", "the program is killed after a write, before its acknowledgement")
-            }
-            Self::Crash(InTransaction) => {
-                ("crash-in-transaction", "the program is killed just before the end of a transaction")
-            }
+            Self::Crash(AfterWrite) => (
+                "crash-after-write",
+                "the program is killed after a write, before its acknowledgement",
+            ),
+            Self::Crash(InTransaction) => (
+                "crash-in-transaction",
+                "the program is killed just before the end of a transaction",
+            ),
             Self::Crash(AfterTransaction) => (
                 "crash-after-transaction",
                 "the program is killed after the end of a transaction, before the response",
             ),
             Self::Crash(AfterFetch) => (
                 "crash-after-fetch",
-                "the program is killed after it has received input, at random moments and during a write",
+                "the program is killed after it has received input, at random moments and during \
+                 a write",
             ),
-            Self::Deploy => {
-                ("deploy", "the program gets SIGTERM under load, at times while it has to retry its writes")
-            }
+            Self::Deploy => (
+                "deploy",
+                "the program gets SIGTERM under load, at times while it has to retry its writes",
+            ),
             Self::RefusedWrites => (
                 "refused-writes",
-                "writes fail with an error that clients do not retry: first single ones, and then all for up to 32 s; between the rounds, the program is restarted with SIGTERM",
+                "writes fail with an error that clients do not retry: first single ones, and then \
+                 all for up to 32 s; between the rounds, the program is restarted with SIGTERM",
             ),
             Self::StalledWrites => (
                 "stalled-writes",
-                "for 32 s, writes fail with NOT_ENOUGH_REPLICAS, which clients retry, while all remaining input arrives",
+                "for 32 s, writes fail with NOT_ENOUGH_REPLICAS, which clients retry, while all \
+                 remaining input arrives",
             ),
             Self::StalledReads => (
                 "stalled-reads",
-                "if the program reads a topic beside its input, its fetches from there get no response for 32 s: at its first start, and after a restart with SIGTERM",
+                "if the program reads a topic beside its input, its fetches from there get no \
+                 response for 32 s: at its first start, and after a restart with SIGTERM",
             ),
             Self::SessionExpires => (
                 "session-expires",
-                "the group removes the running program, as after a long pause, and refuses its commit",
+                "the group removes the running program, as after a long pause, and refuses its \
+                 commit",
             ),
             Self::RecordsExpire => (
                 "records-expire",
-                "while the program is down, retention deletes records beyond its committed offsets, and more input arrives; the deleted records are not from the input",
+                "while the program is down, retention deletes records beyond its committed \
+                 offsets, and more input arrives; the deleted records are not from the input",
             ),
             Self::Dependency(DependencyFault::Crash) => (
                 "crash-at-dependency",
@@ -164,15 +180,19 @@ impl Fault {
             ),
             Self::Dependency(DependencyFault::LostResponse) => (
                 "dependency-loses-response",
-                "a dependency carries out a step, and the program gets a reset connection instead of the response",
+                "a dependency carries out a step, and the program gets a reset connection instead \
+                 of the response",
             ),
             Self::Dependency(DependencyFault::Outage) => (
                 "dependency-down",
-                "a dependency resets and refuses all connections while input arrives: for 2 s from each step, and once for up to 32 s; an HTTP API also answers with the status 503 for 2 s",
+                "a dependency resets and refuses all connections while input arrives: for 2 s \
+                 from each step, and once for up to 32 s; an HTTP API also answers with the \
+                 status 503 for 2 s",
             ),
             Self::BrokenDependency => (
                 "dependency-fails",
-                "the command of --break makes a dependency fail while input arrives, and that of --repair follows after up to 32 s",
+                "the command of --break makes a dependency fail while input arrives, and that of \
+                 --repair follows after up to 32 s",
             ),
             Self::Cluster(scenario) => (scenario.name(), scenario.description()),
         }
@@ -188,7 +208,10 @@ mod tests {
     #[test]
     fn check_46_each_fault_is_played_once_and_the_quick_ones_come_first() {
         let faults: Vec<_> = Fault::all().collect();
-        assert_eq!(faults.iter().map(|fault| fault.name()).collect::<BTreeSet<_>>().len(), faults.len());
+        assert_eq!(
+            faults.iter().map(|fault| fault.name()).collect::<BTreeSet<_>>().len(),
+            faults.len()
+        );
         assert!(faults.is_sorted_by_key(|fault| !fault.is_quick()));
         assert_eq!(faults[0].name(), "dependency-down");
     }

@@ -1,4 +1,5 @@
-//! The options of `milena check`. The command adds those that name the service in milena.toml, and those that take Kafka's settings.
+//! The options of `milena check`. The command adds those that name the service in milena.toml, and
+//! those that take Kafka's settings.
 
 pub(crate) mod dependency;
 pub(crate) mod fault;
@@ -23,55 +24,67 @@ pub(crate) const SCHEMA_REGISTRY_VARIABLE: &str = "SCHEMA_REGISTRY_URL";
 /// How the program is run, and which faults are played.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// A topic to create, by default with 3 partitions, 3 replicas and min.insync.replicas=2. May be repeated
+    /// A topic to create, by default with 3 partitions, 3 replicas and min.insync.replicas=2. May
+    /// be repeated
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]]")]
     pub(crate) topics: Vec<TopicSpec>,
-    /// Write the lines of a file to a topic, from when the program fetches from all its partitions. Each line is a value, whose key is its
-    /// number, or a whole record as `milena consume --json` prints it. May be repeated
+    /// Write the lines of a file to a topic, from when the program fetches from all its partitions.
+    /// Each line is a value, whose key is its number, or a whole record as `milena consume --json`
+    /// prints it. May be repeated
     #[arg(long = "feed", value_name = "TOPIC=FILE", value_parser = feed)]
     pub(crate) feeds: Vec<(String, PathBuf)>,
-    /// Write the lines of a file to a topic before the program starts, such as the table of a join. May be repeated
+    /// Write the lines of a file to a topic before the program starts, such as the table of a join.
+    /// May be repeated
     #[arg(long = "preload", value_name = "TOPIC=FILE", value_parser = feed)]
     pub(crate) preloads: Vec<(String, PathBuf)>,
-    /// What the lines of --feed and --preload are [default: records if the first line has the fields tstype and payload]
+    /// What the lines of --feed and --preload are [default: records if the first line has the
+    /// fields tstype and payload]
     #[arg(long, value_name = "FORMAT")]
     pub feed_format: Option<FeedFormat>,
-    /// A shell command that sends requests to the program, and prints a unique id for each one that was accepted. Each id must reach a key, a
-    /// value or a line of --observe. Six copies of the command run side by side
+    /// A shell command that sends requests to the program, and prints a unique id for each one that
+    /// was accepted. Each id must reach a key, a value or a line of --observe. Six copies of the
+    /// command run side by side
     #[arg(long, value_name = "COMMAND", conflicts_with = "feeds")]
     pub(crate) drive: Option<String>,
-    /// A shell command that prints the program's results outside of Kafka, such as the rows of a table, in any order
+    /// A shell command that prints the program's results outside of Kafka, such as the rows of a
+    /// table, in any order
     #[arg(long, value_name = "COMMAND")]
     pub(crate) observe: Option<String>,
     /// A shell command that deletes the program's state outside of Kafka. It runs before each run
     #[arg(long, value_name = "COMMAND")]
     pub(crate) reset: Option<String>,
-    /// A shell command that makes the program's work at a dependency fail while connections still succeed, as a read-only database does
+    /// A shell command that makes the program's work at a dependency fail while connections still
+    /// succeed, as a read-only database does
     #[arg(long = "break", value_name = "COMMAND")]
     pub(crate) break_script: Option<String>,
-    /// A shell command that undoes --break. It also runs if the check is interrupted, and must be safe to run twice
+    /// A shell command that undoes --break. It also runs if the check is interrupted, and must be
+    /// safe to run twice
     #[arg(long = "repair", value_name = "COMMAND")]
     pub(crate) repair_script: Option<String>,
-    /// A database or an API of the program, which the check then breaks too. The program must connect to {NAME}, or to {NAME.host} and
-    /// {NAME.port}, which is a proxy. In the shell commands, these placeholders are the real address. May be repeated
+    /// A database or an API of the program, which the check then breaks too. The program must
+    /// connect to {NAME}, or to {NAME.host} and {NAME.port}, which is a proxy. In the shell
+    /// commands, these placeholders are the real address. May be repeated
     #[arg(long = "dependency", value_name = "NAME=HOST:PORT")]
     pub(crate) dependencies: Vec<Dependency>,
     /// The port of a dependency's proxy, for a program with a fixed address. May be repeated
     #[arg(long = "dependency-port", value_name = "NAME=PORT", value_parser = dependency_port)]
     pub(crate) dependency_ports: Vec<(String, u16)>,
-    /// Set a variable for the program and the shell commands. Placeholders in its value are replaced. May be repeated
+    /// Set a variable for the program and the shell commands. Placeholders in its value are
+    /// replaced. May be repeated
     #[arg(long = "set-env", value_name = "NAME=VALUE", value_parser = assignment)]
     pub variables: Vec<(String, String)>,
-    /// The command starts a container, and names it {container}. The check stops, kills and removes that container, and listens on an
-    /// address that it can reach. Write --container=podman if the command does not show the engine
+    /// The command starts a container, and names it {container}. The check stops, kills and removes
+    /// that container, and listens on an address that it can reach. Write --container=podman if the
+    /// command does not show the engine
     #[arg(long, value_name = "ENGINE", num_args = 0..=1, require_equals = true, default_missing_value = ANY_ENGINE)]
     pub(crate) container: Option<String>,
-    /// Where the container reaches this machine: an IP address to listen on, or a name that the engine forwards to 127.0.0.1 [default: the
-    /// gateway of its network]
+    /// Where the container reaches this machine: an IP address to listen on, or a name that the
+    /// engine forwards to 127.0.0.1 [default: the gateway of its network]
     #[arg(long, value_name = "HOST")]
     pub(crate) container_host: Option<String>,
-    /// Require TLS and a login (SASL_SSL with SCRAM or PLAIN), and check ACLs, like `milena broker --secured`. The program finds what it
-    /// needs in {ca-file}, {sasl.user} and {sasl.password}, or all of it in the Java properties file {client-properties}
+    /// Require TLS and a login (SASL_SSL with SCRAM or PLAIN), and check ACLs, like
+    /// `milena broker --secured`. The program finds what it needs in {ca-file}, {sasl.user} and
+    /// {sasl.password}, or all of it in the Java properties file {client-properties}
     #[arg(long)]
     pub(crate) secured: bool,
     /// The lines of --feed and --preload begin with their keys, up to this text
@@ -83,13 +96,15 @@ pub struct CheckArgs {
     /// Play only this fault. May be repeated [default: all that fit the program]
     #[arg(long = "scenario", value_name = "NAME", value_parser = scenario())]
     pub(crate) scenarios: Vec<String>,
-    /// Play only the faults that find most mistakes in the least time, unless --scenario names others
+    /// Play only the faults that find most mistakes in the least time, unless --scenario names
+    /// others
     #[arg(long)]
     pub quick: bool,
     /// Do not play this fault. May be repeated
     #[arg(long = "skip", value_name = "NAME", value_parser = scenario(), hide_possible_values = true)]
     pub skipped: Vec<String>,
-    /// End the check at the first fault that fails, and do not search for the step at which a dependency does the damage
+    /// End the check at the first fault that fails, and do not search for the step at which a
+    /// dependency does the damage
     #[arg(long)]
     pub(crate) fail_fast: bool,
     /// Repeat the choices of an earlier check
@@ -101,24 +116,26 @@ pub struct CheckArgs {
     /// The variable that gets the bootstrap list
     #[arg(long, value_name = "NAME", default_value = "KAFKA_BOOTSTRAP_SERVERS", value_parser = variable)]
     pub(crate) env: String,
-    /// The port of the first broker, for a program with a fixed address. The others use the next two
+    /// The port of the first broker, for a program with a fixed address. The others use the next
+    /// two
     #[arg(short, long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_532))]
     pub(crate) port: Option<u16>,
-    /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL, and {schema-registry} in its arguments is
-    /// replaced
+    /// Run a schema registry with the brokers. The command finds its URL in SCHEMA_REGISTRY_URL,
+    /// and {schema-registry} in its arguments is replaced
     #[arg(long, value_name = "PORT", num_args = 0..=1, default_missing_value = "0")]
     pub(crate) schema_registry: Option<u16>,
     /// The variable that gets the URL of the schema registry
     #[arg(long, value_name = "NAME", default_value = SCHEMA_REGISTRY_VARIABLE, value_parser = variable)]
     pub(crate) schema_registry_env: String,
-    /// The lines of --feed for this topic are JSON: write them with the schema of this .avsc, .proto or .json file, which is registered as
-    /// TOPIC-value. May be repeated
+    /// The lines of --feed for this topic are JSON: write them with the schema of this .avsc,
+    /// .proto or .json file, which is registered as TOPIC-value. May be repeated
     #[arg(long = "feed-schema", value_name = "TOPIC=FILE", value_parser = feed)]
     pub feed_schemas: Vec<(String, PathBuf)>,
     /// The same for the keys, whose schema is registered as TOPIC-key. May be repeated
     #[arg(long = "feed-key-schema", value_name = "TOPIC=FILE", value_parser = feed)]
     pub feed_key_schemas: Vec<(String, PathBuf)>,
-    /// How many faults are played side by side, for a program whose copies share no port, file or database
+    /// How many faults are played side by side, for a program whose copies share no port, file or
+    /// database
     #[arg(short, long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..))]
     pub jobs: u8,
     /// How long the program may make no progress, at its start or while its result is incomplete
@@ -127,7 +144,8 @@ pub struct CheckArgs {
     /// Write the report as JSON
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
-    /// Write the report as one HTML file, with a timeline of faults, leaders and the rate of each client
+    /// Write the report as one HTML file, with a timeline of faults, leaders and the rate of each
+    /// client
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Write the report as JUnit XML, with one test case for each fault
@@ -165,22 +183,25 @@ pub enum FeedFormat {
     Records,
 }
 
-/// How a run is judged. The code that plays the faults never gets these options, so none of them can make a fault milder.
+/// How a run is judged. The code that plays the faults never gets these options, so none of them
+/// can make a fault milder.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Comparison")]
 pub struct ComparisonArgs {
-    /// Leave a topic out of the result, such as one for metrics or retries. The faults still hit it. May be repeated
+    /// Leave a topic out of the result, such as one for metrics or retries. The faults still hit
+    /// it. May be repeated
     #[arg(long = "ignore-topic", value_name = "TOPIC", value_parser = topic_name)]
     pub(crate) ignored_topics: Vec<String>,
-    /// Leave a JSON field out of the comparison, such as meta.attempt, or @key for the key. May be repeated
+    /// Leave a JSON field out of the comparison, such as meta.attempt, or @key for the key. May be
+    /// repeated
     #[arg(long = "ignore-field", value_name = "PATH")]
     pub(crate) ignored_fields: Vec<String>,
-    /// The JSON field with a unique id in each fed line. An output that contains such ids, such as bundles or digests, is then compared only
-    /// by the set of its ids
+    /// The JSON field with a unique id in each fed line. An output that contains such ids, such as
+    /// bundles or digests, is then compared only by the set of its ids
     #[arg(long, value_name = "PATH")]
     pub id_field: Option<String>,
-    /// Compare the whole records of a topic, the latest value of each key, or only the keys. May be repeated [default: the strictest form in
-    /// which the runs without faults agree]
+    /// Compare the whole records of a topic, the latest value of each key, or only the keys. May be
+    /// repeated [default: the strictest form in which the runs without faults agree]
     #[arg(long, value_name = "TOPIC=records|latest|keys", value_parser = compare)]
     pub(crate) compare: Vec<(String, CompareMode)>,
     /// Accept a missing record if the program has written it to this topic instead. May be repeated
@@ -198,7 +219,8 @@ pub struct ComparisonArgs {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CompareMode {
     Records,
-    /// Records without their numbers of copies, for a program that writes duplicates even without faults.
+    /// Records without their numbers of copies, for a program that writes duplicates even without
+    /// faults.
     Distinct,
     /// The latest value of each key.
     Latest,
@@ -208,9 +230,12 @@ pub(crate) enum CompareMode {
 }
 
 fn scenario() -> PossibleValuesParser {
-    let faults = Fault::all().map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
+    let faults =
+        Fault::all().map(|fault| PossibleValue::new(fault.name()).help(fault.description()));
     PossibleValuesParser::new(
-        faults.chain([PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply")]),
+        faults.chain([
+            PossibleValue::new(Scenario::ClientCrashes.name()).help("all crashes that apply")
+        ]),
     )
 }
 
@@ -224,7 +249,8 @@ fn topic_name(text: &str) -> Result<String, String> {
 }
 
 fn feed(text: &str) -> Result<(String, PathBuf), String> {
-    let (topic, file) = text.split_once('=').ok_or("expected TOPIC=FILE, such as orders=orders.jsonl")?;
+    let (topic, file) =
+        text.split_once('=').ok_or("expected TOPIC=FILE, such as orders=orders.jsonl")?;
     Ok((topic_name(topic)?, file.into()))
 }
 
@@ -261,7 +287,8 @@ fn variable(text: &str) -> Result<String, &'static str> {
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
-    let length = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let length =
+        text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let millis = length.ok().and_then(|length| u64::try_from(length.as_millis()).ok());
     millis.map(Duration::from_millis).ok_or("expected a duration such as 10s or 500ms")
 }

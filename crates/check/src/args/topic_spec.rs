@@ -20,17 +20,28 @@ impl FromStr for TopicSpec {
         let mut parts = text.splitn(3, ':');
         let name = parts.next().unwrap_or_default();
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        if !(1..=249).contains(&name.len()) || !name.bytes().all(is_allowed) || matches!(name, "." | "..") {
-            return Err("invalid topic name: use 1 to 249 characters from a-z A-Z 0-9 . _ -".to_owned());
+        if !(1..=249).contains(&name.len())
+            || !name.bytes().all(is_allowed)
+            || matches!(name, "." | "..")
+        {
+            return Err(
+                "invalid topic name: use 1 to 249 characters from a-z A-Z 0-9 . _ -".to_owned()
+            );
         }
-        Ok(Self { name: name.to_owned(), partitions: count(parts.next())?, replicas: count(parts.next())? })
+        Ok(Self {
+            name: name.to_owned(),
+            partitions: count(parts.next())?,
+            replicas: count(parts.next())?,
+        })
     }
 }
 
 fn count<T: FromStr + PartialOrd + Default>(text: Option<&str>) -> Result<Option<T>, String> {
-    let expected =
-        || "expected NAME[:PARTITIONS[:REPLICAS]] with numbers from 1, such as orders:6:3".to_owned();
-    text.map(|text| text.parse().ok().filter(|count| *count > T::default()).ok_or_else(expected)).transpose()
+    let expected = || {
+        "expected NAME[:PARTITIONS[:REPLICAS]] with numbers from 1, such as orders:6:3".to_owned()
+    };
+    text.map(|text| text.parse().ok().filter(|count| *count > T::default()).ok_or_else(expected))
+        .transpose()
 }
 
 #[cfg(test)]
@@ -39,7 +50,8 @@ mod tests {
 
     #[test]
     fn numbers_are_optional_and_positive() {
-        let parse = |text: &str| text.parse().map(|topic: TopicSpec| (topic.partitions, topic.replicas));
+        let parse =
+            |text: &str| text.parse().map(|topic: TopicSpec| (topic.partitions, topic.replicas));
         assert_eq!(parse("orders"), Ok((None, None)));
         assert_eq!(parse("orders:6"), Ok((Some(6), None)));
         assert_eq!(parse("orders:6:3"), Ok((Some(6), Some(3))));

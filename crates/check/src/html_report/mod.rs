@@ -1,4 +1,5 @@
-//! The report as one HTML file without a script, for `milena check --html` and `milena cluster report --html`.
+//! The report as one HTML file without a script, for `milena check --html` and
+//! `milena cluster report --html`.
 
 mod escaped;
 #[cfg(test)]
@@ -14,15 +15,23 @@ use milena_broker::report::{ClientSummary, Evidence, Finding, FindingKind, Repor
 pub(crate) use self::escaped::Escaped;
 use self::timeline::{seconds, write_timeline};
 
-/// The head of the HTML file. Its content security policy keeps the file from loading or running anything, even if a text was not escaped.
+/// The head of the HTML file. Its content security policy keeps the file from loading or running
+/// anything, even if a text was not escaped.
 const HEAD: &str = r#"<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <meta http-equiv="content-security-policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
 
-/// Returns the file of `milena cluster report --html`, which has one section for all clients. `summary` is its headline.
+/// Returns the file of `milena cluster report --html`, which has one section for all clients.
+/// `summary` is its headline.
 pub fn cluster_report_html(report: &Report, summary: &str) -> String {
     let runs = vec![HtmlRun::new("All clients", report)];
-    HtmlReport { title: "milena cluster report", command: "", verdict: report.verdict, summary, runs }
-        .to_string()
+    HtmlReport {
+        title: "milena cluster report",
+        command: "",
+        verdict: report.verdict,
+        summary,
+        runs,
+    }
+    .to_string()
 }
 
 /// A paragraph about a run, beside the findings of the brokers.
@@ -52,13 +61,22 @@ impl<'a> HtmlRun<'a> {
     /// Creates a section without a program.
     pub(crate) fn new(name: &'a str, report: &'a Report) -> Self {
         let verdict = report.verdict;
-        Self { name, description: "", verdict, report, headline: None, remarks: &[], output_tail: "" }
+        Self {
+            name,
+            description: "",
+            verdict,
+            report,
+            headline: None,
+            remarks: &[],
+            output_tail: "",
+        }
     }
 
     /// Returns the most important sentence.
     fn headline(&self) -> Option<&str> {
         let findings = &self.report.findings;
-        let failing = findings.iter().find(|finding| finding.fails).map(|finding| &*finding.summary);
+        let failing =
+            findings.iter().find(|finding| finding.fails).map(|finding| &*finding.summary);
         let other = self.report.gaps.first().or(findings.first().map(|finding| &finding.summary));
         self.headline.or(failing).or(other.map(String::as_str))
     }
@@ -82,7 +100,12 @@ impl Display for HtmlReport<'_> {
         let (headline, rest) = self.summary.split_once('\n').unwrap_or((self.summary, ""));
         write!(f, "<main><header><h1>{title}</h1>")?;
         if !headline.is_empty() {
-            write!(f, r#"<p class="verdict {}">{}</p>"#, verdict_class(self.verdict), Escaped(headline))?;
+            write!(
+                f,
+                r#"<p class="verdict {}">{}</p>"#,
+                verdict_class(self.verdict),
+                Escaped(headline)
+            )?;
         }
         writeln!(
             f,
@@ -90,12 +113,13 @@ impl Display for HtmlReport<'_> {
             Escaped(self.command),
             Escaped(rest.trim_end())
         )?;
-        // The failures come first, then the other runs that have not passed. Each of the two halves has an overview of its own.
+        // The failures come first, then the other runs that have not passed. Each of the two halves
+        // has an overview of its own.
         let mut runs: Vec<_> = self.runs.iter().enumerate().collect();
         runs.sort_by_key(|(_, run)| Reverse(run.verdict));
-        for half in
-            runs.chunk_by(|(_, a), (_, b)| (a.verdict == Verdict::Passed) == (b.verdict == Verdict::Passed))
-        {
+        for half in runs.chunk_by(|(_, a), (_, b)| {
+            (a.verdict == Verdict::Passed) == (b.verdict == Verdict::Passed)
+        }) {
             if half.len() > 1 {
                 write_overview(f, half)?;
             }
@@ -151,7 +175,10 @@ fn write_run(f: &mut Formatter<'_>, index: usize, run: &HtmlRun<'_>) -> fmt::Res
     if !run.output_tail.is_empty() {
         let (open, tail) =
             (if run.verdict == Verdict::Failed { " open" } else { "" }, Escaped(run.output_tail));
-        write!(f, r#"<details class="part"{open}><summary>The end of the program's output</summary>"#)?;
+        write!(
+            f,
+            r#"<details class="part"{open}><summary>The end of the program's output</summary>"#
+        )?;
         writeln!(f, "<pre>{tail}</pre></details>")?;
     }
     f.write_str("</section>")
@@ -221,8 +248,9 @@ fn write_clients(f: &mut Formatter<'_>, clients: &[ClientSummary]) -> fmt::Resul
     f.write_str(r#"<div class="part scroll" tabindex="0"><table><tr><th>Client<th>On the wire"#)?;
     f.write_str(r#"<th class="num">Written<th class="num">Read<th class="num">Commits"#)?;
     for client in clients {
-        let acks =
-            client.acks.map(|acks| if acks < 0 { "acks=all".to_owned() } else { format!("acks={acks}") });
+        let acks = client
+            .acks
+            .map(|acks| if acks < 0 { "acks=all".to_owned() } else { format!("acks={acks}") });
         let flags = [
             (client.is_idempotent, "idempotent"),
             (client.acks.is_some() && !client.is_idempotent, "not idempotent"),

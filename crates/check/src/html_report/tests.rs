@@ -7,7 +7,8 @@ const ATTACK: &str = "\"'><script>&\u{202e}";
 /// A report of 10 s in which each text is `text`.
 fn report(text: &str) -> Report {
     let name = json!({ "id": text, "library": text, "version": text });
-    let leader = |at_ms, leader| json!({ "at_ms": at_ms, "topic": text, "partition": 0, "leader": leader });
+    let leader =
+        |at_ms, leader| json!({ "at_ms": at_ms, "topic": text, "partition": 0, "leader": leader });
     let report = json!({
         "verdict": "failed", "started_at_unix_ms": 0, "duration_ms": 10_000, "scenarios": [], "gaps": [text],
         "findings": [{
@@ -78,11 +79,14 @@ fn control_09_file_has_the_evidence_and_the_time_line() {
 #[test]
 fn check_29_page_begins_with_the_verdict_and_the_failures() {
     let report = Report::default();
-    let runs = [("first", Verdict::Passed), ("second", Verdict::Incomplete), ("third", Verdict::Failed)];
-    let runs = runs.map(|(name, verdict)| HtmlRun { verdict, ..HtmlRun::new(name, &report) }).into();
+    let runs =
+        [("first", Verdict::Passed), ("second", Verdict::Incomplete), ("third", Verdict::Failed)];
+    let runs =
+        runs.map(|(name, verdict)| HtmlRun { verdict, ..HtmlRun::new(name, &report) }).into();
     let summary = "Verdict: FAILED.\nNot played";
     let html =
-        HtmlReport { title: "t", command: "./billing", verdict: Verdict::Failed, summary, runs }.to_string();
+        HtmlReport { title: "t", command: "./billing", verdict: Verdict::Failed, summary, runs }
+            .to_string();
     let body = html.split_once("<main>").unwrap().1;
     let places = ["Verdict: FAILED.", "./billing", "<h2>third", "<h2>second", "first"]
         .map(|text| body.find(text).unwrap());

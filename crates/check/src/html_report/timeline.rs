@@ -1,4 +1,5 @@
-//! The timeline of a report: faults, leaders and the rate of each client, in rows with one time axis.
+//! The timeline of a report: faults, leaders and the rate of each client, in rows with one time
+//! axis.
 //!
 //! Positions are percentages, so the drawing fits any width, and its text keeps its size.
 
@@ -31,7 +32,8 @@ impl TimeAxis {
 
     /// Returns the attribute that places an element. Without `to_ms`, it reaches the end.
     fn place(&self, from_ms: u64, to_ms: Option<u64>) -> String {
-        let (left, right) = (self.percent(from_ms), self.percent(to_ms.unwrap_or(self.end_ms).max(from_ms)));
+        let (left, right) =
+            (self.percent(from_ms), self.percent(to_ms.unwrap_or(self.end_ms).max(from_ms)));
         format!(r#"style="left:{left:.2}%;width:{:.2}%""#, right - left)
     }
 
@@ -58,7 +60,12 @@ pub(super) fn write_timeline(f: &mut Formatter<'_>, report: &Report) -> fmt::Res
     f.write_str(r#"<span></span><div class="axis">"#)?;
     let tick_ms = axis.tick_ms();
     for ms in (0..=axis.end_ms / tick_ms).map(|tick| tick * tick_ms) {
-        write!(f, r#"<span style="left:{:.2}%">{}</span>"#, axis.percent(ms), seconds(ms).replace(".0", ""))?;
+        write!(
+            f,
+            r#"<span style="left:{:.2}%">{}</span>"#,
+            axis.percent(ms),
+            seconds(ms).replace(".0", "")
+        )?;
     }
     writeln!(f, "</div></div>")
 }
@@ -94,7 +101,8 @@ fn write_faults(f: &mut Formatter<'_>, axis: &TimeAxis, faults: &[FaultSpan]) ->
     write_rows(f, "Faults", &rows, |f, faults| {
         f.write_str(r#"<div class="track">"#)?;
         for fault in faults {
-            let (from, to) = (seconds(fault.from_ms), fault.to_ms.map_or("the end".to_owned(), seconds));
+            let (from, to) =
+                (seconds(fault.from_ms), fault.to_ms.map_or("the end".to_owned(), seconds));
             let place = axis.place(fault.from_ms, fault.to_ms);
             write!(f, r#"<i class="fault" {place} title="from {from} to {to}"></i>"#)?;
         }
@@ -120,8 +128,10 @@ fn write_leaders(f: &mut Formatter<'_>, axis: &TimeAxis, changes: &[LeaderChange
         |f, changes| {
             f.write_str(r#"<div class="track">"#)?;
             for (index, LeaderChange { at_ms, leader, .. }) in changes.iter().enumerate() {
-                let (place, at) =
-                    (axis.place(*at_ms, changes.get(index + 1).map(|next| next.at_ms)), seconds(*at_ms));
+                let (place, at) = (
+                    axis.place(*at_ms, changes.get(index + 1).map(|next| next.at_ms)),
+                    seconds(*at_ms),
+                );
                 if *leader < 0 {
                     write!(f, r#"<i class="leaderless" {place} title="no leader from {at}"></i>"#)?;
                 } else {
@@ -167,7 +177,8 @@ fn write_rates(f: &mut Formatter<'_>, axis: &TimeAxis, report: &Report) -> fmt::
     })
 }
 
-/// Returns twice the median of the steps with records. A burst can be a hundred times the usual rate, which must stay visible.
+/// Returns twice the median of the steps with records. A burst can be a hundred times the usual
+/// rate, which must stay visible.
 fn scale_top(steps: &[u64]) -> u64 {
     let mut busy: Vec<u64> = steps.iter().copied().filter(|records| *records > 0).collect();
     busy.sort_unstable();

@@ -45,10 +45,12 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     std::fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
-/// Cleans up if this process ends without a drop of the guard: after `kill -9`, SIGQUIT or an abort.
+/// Cleans up if this process ends without a drop of the guard: after `kill -9`, SIGQUIT or an
+/// abort.
 #[derive(Debug)]
 pub(crate) struct ExitGuard {
-    /// Waits for the end of its input, which only this process holds. `None` on a system without a shell.
+    /// Waits for the end of its input, which only this process holds. `None` on a system without a
+    /// shell.
     shell: Option<Child>,
 }
 
@@ -60,11 +62,11 @@ impl ExitGuard {
         Self::spawn(shell)
     }
 
-    /// Kills and removes the containers whose names contain `prefix`. `engine` is a command such as `docker`, with its variables.
+    /// Kills and removes the containers whose names contain `prefix`. `engine` is a command such as
+    /// `docker`, with its variables.
     pub(crate) fn for_containers(engine: &Command, prefix: &str) -> Self {
         // The pause lets the engine finish a container that it is just creating.
-        let script =
-            r#"read _; sleep 1; ids=$("$@" ps -aq --filter "name=$0"); "$@" kill $ids; "$@" rm -fv $ids"#;
+        let script = r#"read _; sleep 1; ids=$("$@" ps -aq --filter "name=$0"); "$@" kill $ids; "$@" rm -fv $ids"#;
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", script, prefix]).arg(engine.get_program()).args(engine.get_args());
         shell.envs(engine.get_envs().filter_map(|(name, value)| Some((name, value?))));
@@ -74,7 +76,10 @@ impl ExitGuard {
     /// Runs a command, with its variables and in its directory.
     pub(crate) fn for_command(command: &Command) -> Self {
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", r#"read _; exec "$0" "$@""#]).arg(command.get_program()).args(command.get_args());
+        shell
+            .args(["-c", r#"read _; exec "$0" "$@""#])
+            .arg(command.get_program())
+            .args(command.get_args());
         shell.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         if let Some(dir) = command.get_current_dir() {
             shell.current_dir(dir);

@@ -5,10 +5,12 @@ use std::os::windows::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// Windows has no console event that makes every program shut down cleanly. For example, Java only prints a thread dump on Ctrl-Break.
+/// Windows has no console event that makes every program shut down cleanly. For example, Java only
+/// prints a thread dump on Ctrl-Break.
 pub(crate) const HAS_SIGTERM: bool = false;
 
-/// Returns a command that runs a script in the system's shell. That shell does not understand the usual quoting of arguments.
+/// Returns a command that runs a script in the system's shell. That shell does not understand the
+/// usual quoting of arguments.
 pub(crate) fn shell_command(script: &str) -> Command {
     let mut command = Command::new("cmd");
     command.raw_arg(format!("/S /C \"{script}\""));
@@ -30,7 +32,10 @@ pub(crate) fn terminate_process_group(child: &mut Child) {
 pub(crate) fn kill_process_group(child: &mut Child) {
     // `/T` misses the children of a process that has already ended. A job object would find them.
     let mut taskkill = Command::new("taskkill");
-    taskkill.args(["/T", "/F", "/PID", &child.id().to_string()]).stdout(Stdio::null()).stderr(Stdio::null());
+    taskkill
+        .args(["/T", "/F", "/PID", &child.id().to_string()])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     let _ = taskkill.status();
     let _ = child.kill();
 }
@@ -40,7 +45,8 @@ pub(crate) fn set_mode(_path: &Path, _mode: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Has no effect here: if this process is killed, its children and its containers go on, and no command runs.
+/// Has no effect here: if this process is killed, its children and its containers go on, and no
+/// command runs.
 #[derive(Debug)]
 pub(crate) struct ExitGuard;
 

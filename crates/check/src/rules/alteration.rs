@@ -1,4 +1,5 @@
-//! Pairs missing results with the unexpected ones that have taken their places. This changes no verdict, but only what the report shows.
+//! Pairs missing results with the unexpected ones that have taken their places. This changes no
+//! verdict, but only what the report shows.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,8 @@ use super::result::KEY_FIELD;
 
 type Parts = BTreeMap<String, String>;
 
-/// Records with more fields are paired only by a single field, because the search would take too long.
+/// Records with more fields are paired only by a single field, because the search would take too
+/// long.
 const MAX_COMPOUND_PARTS: usize = 16;
 
 #[derive(Debug, Clone)]
@@ -19,28 +21,33 @@ pub(crate) struct AlteredItem {
     pub(crate) alteration: Alteration,
 }
 
-/// Pairs the items by whatever identifies them in the reference: the key, one field or column, or all of them except one.
+/// Pairs the items by whatever identifies them in the reference: the key, one field or column, or
+/// all of them except one.
 pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec<AlteredItem> {
     if missing.is_empty() || unexpected.is_empty() {
         return Vec::new();
     }
-    let (expected, missing, unexpected) = (with_parts(expected), with_parts(missing), with_parts(unexpected));
+    let (expected, missing, unexpected) =
+        (with_parts(expected), with_parts(missing), with_parts(unexpected));
     let mut paths: Vec<&String> = missing[0].1.keys().collect();
     paths.sort_by_key(|path| *path != KEY_FIELD);
     let mut identities: Vec<Vec<&String>> = paths.iter().map(|path| vec![*path]).collect();
     if (3..=MAX_COMPOUND_PARTS).contains(&paths.len()) {
-        let without = |left_out: &&String| paths.iter().copied().filter(|path| path != left_out).collect();
+        let without =
+            |left_out: &&String| paths.iter().copied().filter(|path| path != left_out).collect();
         identities.extend(paths.iter().rev().map(without));
     }
     let mut best = Vec::new();
     for identity in identities {
-        let name =
-            |parts: &Parts| -> Vec<_> { identity.iter().map(|path| parts.get(*path).cloned()).collect() };
+        let name = |parts: &Parts| -> Vec<_> {
+            identity.iter().map(|path| parts.get(*path).cloned()).collect()
+        };
         let names: BTreeSet<_> = expected.iter().map(|(_, parts)| name(parts)).collect();
         if names.len() < expected.len() {
             continue;
         }
-        let candidates: BTreeMap<_, _> = unexpected.iter().map(|entry| (name(&entry.1), entry)).collect();
+        let candidates: BTreeMap<_, _> =
+            unexpected.iter().map(|entry| (name(&entry.1), entry)).collect();
         let mut pairs = Vec::new();
         for (item, parts) in &missing {
             let Some((actual, actual_parts)) = candidates.get(&name(parts)) else { continue };
@@ -48,7 +55,11 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
             if !changes.is_empty() {
                 let alteration =
                     Alteration { identity: name(parts).into_iter().flatten().collect(), changes };
-                pairs.push(AlteredItem { expected: (*item).clone(), actual: (*actual).clone(), alteration });
+                pairs.push(AlteredItem {
+                    expected: (*item).clone(),
+                    actual: (*actual).clone(),
+                    alteration,
+                });
             }
         }
         if pairs.len() > best.len() {
@@ -58,7 +69,8 @@ pub(super) fn pair(expected: &Items, missing: &Items, unexpected: &Items) -> Vec
     best
 }
 
-/// Whether all numbers that have changed are smaller than expected, or all larger. `None` if they go both ways, or if there are none.
+/// Whether all numbers that have changed are smaller than expected, or all larger. `None` if they
+/// go both ways, or if there are none.
 pub(super) fn direction(altered: &[AlteredItem]) -> Option<Ordering> {
     let size = |text: &Option<String>| Some(text.as_ref()?.parse::<f64>().ok()?.abs());
     let changes = altered.iter().flat_map(|item| &item.alteration.changes);

@@ -1,8 +1,9 @@
 //! [`Completion`]: decides when a program has had enough time to finish its input on a healthy cluster.
 //!
-//! Ending a run too early would accuse a sound program, so the rule is asymmetric. A result that is complete can end a run at once. A
-//! result that is incomplete gets the whole `--timeout` after its last change, even if all offsets are committed: the records may wait in
-//! an outbox, behind a lease or in a client's backoff, and the check cannot see any of those.
+//! Ending a run too early would accuse a sound program, so the rule is asymmetric. A result that is
+//! complete can end a run at once. A result that is incomplete gets the whole `--timeout` after its
+//! last change, even if all offsets are committed: the records may wait in an outbox, behind a
+//! lease or in a client's backoff, and the check cannot see any of those.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::plan::Profile;
 
 /// The shortest time for which an unchanged result counts as final.
 const MIN_QUIET: Duration = Duration::from_secs(5);
-/// A restart makes a sound program read its uncommitted records again once. Twice, without any progress in between, is a loop.
+/// A restart makes a sound program read its uncommitted records again once. Twice, without any
+/// progress in between, is a loop.
 const LIVELOCK_REREADS: u64 = 2;
 /// A result that keeps changing without progress ends its run after this many timeouts.
 const UNSETTLED_TIMEOUTS: u32 = 3;
@@ -52,9 +54,11 @@ pub(crate) struct Sample {
 pub(crate) enum Patience {
     /// For the whole timeout.
     Full,
-    /// The same, unless `--observe` never works. For the first run, in which that is most likely a mistake in the command.
+    /// The same, unless `--observe` never works. For the first run, in which that is most likely a
+    /// mistake in the command.
     WhileObservable,
-    /// Only until it is quiet, if the program seems to be done. For waits that cannot decide the exit code.
+    /// Only until it is quiet, if the program seems to be done. For waits that cannot decide the
+    /// exit code.
     UntilDone,
     /// Only until it is quiet, because the program has a good reason to stop early.
     UntilQuiet,
@@ -84,13 +88,19 @@ impl Ending {
     }
 }
 
-/// Whether a program has hung, although its shutdown has completed the result. `last` is the state before that shutdown.
+/// Whether a program has hung, although its shutdown has completed the result. `last` is the state
+/// before that shutdown.
 ///
-/// Suppose that the thread which stores a buffer has died at an error of the database. The program goes on reading, and stores everything
-/// at SIGTERM, which nothing in production would have sent. But a sound program may also keep an incomplete batch until SIGTERM, even if
-/// its batches came out even without faults. Such a batch is no larger than the lag that the program has without faults. The samples can
-/// miss the peak of that lag, so twice as much is allowed.
-pub(crate) fn has_hung_until_shutdown(ending: Ending, last: Sample, without_faults: &Profile) -> bool {
+/// Suppose that the thread which stores a buffer has died at an error of the database. The program
+/// goes on reading, and stores everything at SIGTERM, which nothing in production would have sent.
+/// But a sound program may also keep an incomplete batch until SIGTERM, even if its batches came
+/// out even without faults. Such a batch is no larger than the lag that the program has without
+/// faults. The samples can miss the peak of that lag, so twice as much is allowed.
+pub(crate) fn has_hung_until_shutdown(
+    ending: Ending,
+    last: Sample,
+    without_faults: &Profile,
+) -> bool {
     let Commits::Behind(uncommitted) = last.commits else { return false };
     let is_incomplete = last.missing.is_some_and(|missing| missing > 0);
 
@@ -171,7 +181,8 @@ impl Completion {
         if sample.result_version > best.result_version {
             profile.result_pause = profile.result_pause.max(now - self.changed_at);
             (profile.work_time, profile.productive_lines) = (now, sample.fed);
-            (best.result_version, self.changed_at, self.active_at) = (sample.result_version, now, now);
+            (best.result_version, self.changed_at, self.active_at) =
+                (sample.result_version, now, now);
         }
         let lag = (sample.fed as u64).saturating_sub(sample.committed.try_into().unwrap_or(0));
         profile.largest_lag = profile.largest_lag.max(lag);

@@ -1,9 +1,11 @@
 //! [`cover`]: decides whether dead letters account for the results that are missing.
 //!
-//! One dead letter excuses the results of one input, in every output, and its duplicates excuse nothing more. A key does not identify an
-//! input. Suppose that ten orders of a customer fail, and that the program keeps only the last failure of each key. The one dead letter then
-//! has the key of all ten missing invoices, but nine orders are lost. So both sides are traced to the lines of the input. Where that is not
-//! possible, keys and numbers can still prove a loss, but they excuse a result only if its key belongs to a single input.
+//! One dead letter excuses the results of one input, in every output, and its duplicates excuse
+//! nothing more. A key does not identify an input. Suppose that ten orders of a customer fail, and
+//! that the program keeps only the last failure of each key. The one dead letter then has the key
+//! of all ten missing invoices, but nine orders are lost. So both sides are traced to the lines of
+//! the input. Where that is not possible, keys and numbers can still prove a loss, but they excuse
+//! a result only if its key belongs to a single input.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +17,8 @@ pub(crate) struct DeadLetter {
     pub(crate) key: Option<String>,
     /// The only input that it names, or all inputs of which it holds a whole copy.
     pub(crate) lines: BTreeSet<LineIndex>,
-    /// The further inputs that it names. They may be a batch that it stands for, or merely occur in the text of its error.
+    /// The further inputs that it names. They may be a batch that it stands for, or merely occur in
+    /// the text of its error.
     pub(crate) mentioned: BTreeSet<LineIndex>,
 }
 
@@ -49,9 +52,11 @@ pub(crate) enum LetterCoverage {
     Incomplete,
 }
 
-/// Returns how well these dead letters, of which there is at least one, account for what one output lacks.
+/// Returns how well these dead letters, of which there is at least one, account for what one output
+/// lacks.
 ///
-/// `are_letters_missing` says that this output is itself a topic of dead letters. It can have some even without faults.
+/// `are_letters_missing` says that this output is itself a topic of dead letters. It can have some
+/// even without faults.
 pub(super) fn cover(
     missing: &MissingResults,
     letters: &[&DeadLetter],
@@ -61,7 +66,8 @@ pub(super) fn cover(
         return LetterCoverage::Complete;
     }
 
-    let lines: BTreeSet<LineIndex> = letters.iter().flat_map(|letter| letter.lines.iter().copied()).collect();
+    let lines: BTreeSet<LineIndex> =
+        letters.iter().flat_map(|letter| letter.lines.iter().copied()).collect();
     let mentioned: BTreeSet<LineIndex> =
         letters.iter().flat_map(|letter| &letter.mentioned - &lines).collect();
     let is_untraced = |letter: &&DeadLetter| letter.lines.is_empty() && letter.mentioned.is_empty();
@@ -69,19 +75,25 @@ pub(super) fn cover(
     let all_keys = keys_of(letters);
     let untraced_keys = keys_of(&untraced);
 
-    // If each dead letter has the key of a missing result, the program evidently keeps its keys, and a result needs a letter with its own.
-    // That does not hold if an input has several results, such as a debit and a credit with the keys of two accounts.
-    let missing_keys: BTreeSet<_> = missing.results.iter().filter_map(|result| result.key.as_ref()).collect();
+    // If each dead letter has the key of a missing result, the program evidently keeps its keys,
+    // and a result needs a letter with its own. That does not hold if an input has several results,
+    // such as a debit and a credit with the keys of two accounts.
+    let missing_keys: BTreeSet<_> =
+        missing.results.iter().filter_map(|result| result.key.as_ref()).collect();
     let keeps_keys = missing.is_one_for_each_input
-        && letters.iter().all(|letter| letter.key.as_ref().is_some_and(|key| missing_keys.contains(key)));
+        && letters
+            .iter()
+            .all(|letter| letter.key.as_ref().is_some_and(|key| missing_keys.contains(key)));
 
     let mut coverage = LetterCoverage::Complete;
     for result in &missing.results {
-        // An altered total may name its last input, although it is wrong because an earlier one has become a dead letter. An altered dead
-        // letter still stands for the same input, and only reports another error.
+        // An altered total may name its last input, although it is wrong because an earlier one has
+        // become a dead letter. An altered dead letter still stands for the same input, and only
+        // reports another error.
         let line = result.line.filter(|_| !result.is_altered || are_letters_missing);
 
-        // A letter that is known to hold another input cannot be that of a traced result, whatever its key is.
+        // A letter that is known to hold another input cannot be that of a traced result, whatever
+        // its key is.
         let keys = if line.is_some() { &untraced_keys } else { &all_keys };
         let has_letter_with_key = result.key.as_ref().is_some_and(|key| keys.contains(key));
         let has_letter_with_input = line.is_some_and(|line| lines.contains(&line));
@@ -97,10 +109,15 @@ pub(super) fn cover(
         coverage = LetterCoverage::Unknown;
     }
 
-    // Equal letters that cannot be traced may stand for different inputs, so each of them counts here.
+    // Equal letters that cannot be traced may stand for different inputs, so each of them counts
+    // here.
     let most_inputs = lines.len() + mentioned.len() + untraced.len();
     let has_too_few = missing.is_one_for_each_input && missing.results.len() > most_inputs;
-    if coverage == LetterCoverage::Unknown && has_too_few { LetterCoverage::Incomplete } else { coverage }
+    if coverage == LetterCoverage::Unknown && has_too_few {
+        LetterCoverage::Incomplete
+    } else {
+        coverage
+    }
 }
 
 fn keys_of<'a>(letters: &[&'a DeadLetter]) -> BTreeSet<&'a String> {

@@ -20,7 +20,8 @@ pub(crate) struct SourceDifference {
     pub(crate) unexpected: Items,
     /// Extra copies of expected items.
     pub(crate) duplicates: Items,
-    /// Whether the missing records may be intermediate states, in whose place the program has written later ones.
+    /// Whether the missing records may be intermediate states, in whose place the program has
+    /// written later ones.
     pub(crate) may_be_superseded: bool,
     /// The missing items for which an unexpected one stands.
     pub(crate) altered: Vec<AlteredItem>,
@@ -61,8 +62,9 @@ impl SourceDifference {
 
     /// The missing items for which no altered one stands.
     pub(crate) fn lost(&self) -> Items {
-        self.missing
-            .without(&self.altered.iter().map(|item| (item.expected.clone(), String::new())).collect())
+        self.missing.without(
+            &self.altered.iter().map(|item| (item.expected.clone(), String::new())).collect(),
+        )
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -76,8 +78,12 @@ impl SourceDifference {
             facts.push(Fact::Missing { source: source(), items: lost.excerpt(), expected });
         }
         if !self.altered.is_empty() {
-            let examples =
-                self.altered.iter().take(MAX_EXAMPLES).map(|item| item.alteration.clone()).collect();
+            let examples = self
+                .altered
+                .iter()
+                .take(MAX_EXAMPLES)
+                .map(|item| item.alteration.clone())
+                .collect();
             facts.push(Fact::Altered {
                 source: source(),
                 total: self.altered.len() as u64,
@@ -85,9 +91,9 @@ impl SourceDifference {
                 examples,
             });
         }
-        let new = self
-            .unexpected
-            .without(&self.altered.iter().map(|item| (item.actual.clone(), String::new())).collect());
+        let new = self.unexpected.without(
+            &self.altered.iter().map(|item| (item.actual.clone(), String::new())).collect(),
+        );
         if !new.is_empty() {
             facts.push(Fact::Unexpected(source(), new.excerpt()));
         }
@@ -118,16 +124,20 @@ impl Difference {
             }
             if is_found.insert(id.as_bytes(), false).is_some() {
                 return Err(format!(
-                    "--drive printed `{id}` twice, but ids must be unique, also among several copies of the command. Use random ids"
+                    "--drive printed `{id}` twice, but ids must be unique, also among several \
+                     copies of the command. Use random ids"
                 ));
             }
         }
         let lengths: BTreeSet<usize> = ids.iter().map(String::len).collect();
         let records = result.topics.values().flatten();
-        for text in records.flat_map(|record| record.key.iter().chain(&record.value)).chain(&result.lines) {
+        for text in
+            records.flat_map(|record| record.key.iter().chain(&record.value)).chain(&result.lines)
+        {
             let mut rest = text.as_bytes();
             while !rest.is_empty() {
-                // Only the longest id at a position counts: `order-1000` does not prove that `order-100` is there.
+                // Only the longest id at a position counts: `order-1000` does not prove that
+                // `order-100` is there.
                 let mut prefixes = lengths.iter().rev().filter_map(|length| rest.get(..*length));
                 let id = prefixes.find(|prefix| is_found.contains_key(prefix));
                 is_found.extend(id.map(|id| (id, true)));
@@ -137,22 +147,33 @@ impl Difference {
         let entry = |id: &String| (Item::of_line(id), id.clone());
         let found = ids.iter().filter(|id| is_found[id.as_bytes()]).map(entry).collect();
         Ok(Self {
-            sources: vec![SourceDifference::new(Source::Accepted, &ids.iter().map(entry).collect(), &found)],
+            sources: vec![SourceDifference::new(
+                Source::Accepted,
+                &ids.iter().map(entry).collect(),
+                &found,
+            )],
         })
     }
 
-    /// The number of items that are missing although their ids of `--id-field` are there. They may still arrive.
+    /// The number of items that are missing although their ids of `--id-field` are there. They may
+    /// still arrive.
     pub(crate) fn missing_beyond_ids(&self) -> u64 {
         let stricter = self.sources.iter().filter_map(|source| source.beyond_ids.as_deref());
         stricter.map(|source| source.missing.total()).sum()
     }
 
-    /// Records that are only grouped differently do not count, because waiting for them would be in vain.
+    /// Records that are only grouped differently do not count, because waiting for them would be in
+    /// vain.
     pub(crate) fn missing(&self) -> u64 {
-        self.sources.iter().filter(|source| !source.is_regrouped).map(|source| source.missing.total()).sum()
+        self.sources
+            .iter()
+            .filter(|source| !source.is_regrouped)
+            .map(|source| source.missing.total())
+            .sum()
     }
 
-    /// Returns how well the additional records in the topics that `is_for_letters` selects account for all that is missing.
+    /// Returns how well the additional records in the topics that `is_for_letters` selects account
+    /// for all that is missing.
     pub(super) fn letter_coverage(
         &self,
         is_for_letters: impl Fn(&SourceDifference) -> bool,
@@ -163,14 +184,18 @@ impl Difference {
             return LetterCoverage::Incomplete;
         }
 
-        let coverages =
-            self.sources.iter().map(|part| cover(&part.missing_results, &letters, is_for_letters(part)));
+        let coverages = self
+            .sources
+            .iter()
+            .map(|part| cover(&part.missing_results, &letters, is_for_letters(part)));
         coverages.max().unwrap_or(LetterCoverage::Complete)
     }
 
-    /// Returns the topics that have gained records and lack none, if those records may be the dead letters of all that is missing.
+    /// Returns the topics that have gained records and lack none, if those records may be the dead
+    /// letters of all that is missing.
     pub(crate) fn dead_letter_topics(&self) -> Vec<&str> {
-        let has_only_gained = |part: &SourceDifference| !part.letters.is_empty() && part.missing.is_empty();
+        let has_only_gained =
+            |part: &SourceDifference| !part.letters.is_empty() && part.missing.is_empty();
         if self.letter_coverage(has_only_gained) == LetterCoverage::Incomplete {
             return Vec::new();
         }

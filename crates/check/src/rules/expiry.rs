@@ -4,7 +4,8 @@ use super::story::{InputPlace, RunHistory};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExpiryResponse {
-    /// It has committed none of the surviving records, so an operator can still decide where it goes on.
+    /// It has committed none of the surviving records, so an operator can still decide where it
+    /// goes on.
     Stopped,
     /// It has committed or fetched past a surviving record that it has never received.
     Skipped,
@@ -13,10 +14,16 @@ pub(crate) enum ExpiryResponse {
 }
 
 impl ExpiryResponse {
-    /// `log_starts` has the first surviving record of each partition in which records have expired. Returns `None` if there is none.
+    /// `log_starts` has the first surviving record of each partition in which records have expired.
+    /// Returns `None` if there is none.
     ///
-    /// `is_fetched` says whether the program has reached the end of all input. After a jump there, it may have had nothing to commit.
-    pub(crate) fn of(log_starts: &[InputPlace], history: &RunHistory, is_fetched: bool) -> Option<Self> {
+    /// `is_fetched` says whether the program has reached the end of all input. After a jump there,
+    /// it may have had nothing to commit.
+    pub(crate) fn of(
+        log_starts: &[InputPlace],
+        history: &RunHistory,
+        is_fetched: bool,
+    ) -> Option<Self> {
         if log_starts.is_empty() {
             return None;
         }

@@ -35,7 +35,8 @@ pub(crate) struct InputLines {
     key_counts: HashMap<String, usize>,
 }
 
-/// A field of an output in which each record lists several lines of the input, as in a bundle or a digest.
+/// A field of an output in which each record lists several lines of the input, as in a bundle or a
+/// digest.
 #[derive(Debug, Clone)]
 pub(crate) struct Listing {
     pub(crate) ids: Arc<InputIds>,
@@ -46,7 +47,8 @@ pub(crate) struct Listing {
 /// Tells from which line of the input a result comes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tracer {
-    /// Each of these ids is the value of that part of a result, or with `None` a word anywhere in it.
+    /// Each of these ids is the value of that part of a result, or with `None` a word anywhere in
+    /// it.
     links: Vec<(Arc<InputIds>, Option<String>)>,
 }
 
@@ -74,7 +76,8 @@ impl InputLines {
         self.records.len()
     }
 
-    /// Returns the file and the key of a line, if it has a key. Lines that share both reach the program in their order.
+    /// Returns the file and the key of a line, if it has a key. Lines that share both reach the
+    /// program in their order.
     pub(crate) fn ordering_key(&self, line: LineIndex) -> Option<(i32, &str)> {
         let record = self.records.get(line.0)?;
         Some((record.partition, record.key.as_deref()?))
@@ -86,8 +89,9 @@ impl InputLines {
 
     /// Finds the inputs that a dead letter stands for.
     ///
-    /// An id is enough for one input. A letter with several ids stands only for the lines that it holds in full. Otherwise a program could
-    /// park the first order of a failed batch, quote the ids of all others in the error, and drop them.
+    /// An id is enough for one input. A letter with several ids stands only for the lines that it
+    /// holds in full. Otherwise a program could park the first order of a failed batch, quote the
+    /// ids of all others in the error, and drop them.
     pub(crate) fn trace_letter(&self, letter: &OutputRecord) -> DeadLetter {
         let named = self.lines_in_letter(letter);
         let is_single = named.len() == 1;
@@ -98,11 +102,14 @@ impl InputLines {
 
     /// Returns the lines that a dead letter copies or names.
     ///
-    /// The runs without faults have no dead letters, so there is no [`Tracer`] to learn from them. Only strong evidence counts: the whole
-    /// value of a line, a long id, or a short id in a field that has the same name as in the input.
+    /// The runs without faults have no dead letters, so there is no [`Tracer`] to learn from them.
+    /// Only strong evidence counts: the whole value of a line, a long id, or a short id in a field
+    /// that has the same name as in the input.
     fn lines_in_letter(&self, letter: &OutputRecord) -> BTreeSet<LineIndex> {
-        let mut copied =
-            comparable_value(letter).and_then(|value| self.by_value.get(&value)).cloned().unwrap_or_default();
+        let mut copied = comparable_value(letter)
+            .and_then(|value| self.by_value.get(&value))
+            .cloned()
+            .unwrap_or_default();
         if copied.len() > 1 {
             copied.retain(|line| self.records[line.0].key == letter.key);
         }
@@ -114,7 +121,8 @@ impl InputLines {
         let mut by_short_id = BTreeSet::new();
         for ids in &self.unique_fields {
             if ids.are_long {
-                by_long_id.extend(ids.in_record(letter).into_iter().filter_map(|id| ids.lines.get(id)));
+                by_long_id
+                    .extend(ids.in_record(letter).into_iter().filter_map(|id| ids.lines.get(id)));
                 continue;
             }
             for (_, text) in
@@ -135,7 +143,10 @@ impl InputLines {
         for record in self.records.iter().filter(|record| record.value.is_some()) {
             let values = values_of(record, field);
             if values.is_empty() {
-                return Err(Fact::LineWithoutId { field: field.to_owned(), line: record.describe() });
+                return Err(Fact::LineWithoutId {
+                    field: field.to_owned(),
+                    line: record.describe(),
+                });
             }
             if let Some(id) = values.into_iter().find(|id| id.chars().count() < MIN_ID_CHARS) {
                 return Err(Fact::ShortId(id));
@@ -146,8 +157,9 @@ impl InputLines {
 
     /// Returns the field in which these records list their inputs, if there is one.
     ///
-    /// Short ids are tried too, because a listing only leads to advice and to an undecided verdict. The numbers in a table of totals can
-    /// equal such ids, but there is only one of them in each field of a record.
+    /// Short ids are tried too, because a listing only leads to advice and to an undecided verdict.
+    /// The numbers in a table of totals can equal such ids, but there is only one of them in each
+    /// field of a record.
     pub(crate) fn listing(&self, records: &[OutputRecord]) -> Option<Listing> {
         let mut listings = Vec::new();
         for ids in &self.unique_fields {
@@ -172,9 +184,11 @@ impl InputLines {
 
     /// Learns from the expected results of one output how they refer to the input.
     ///
-    /// A story about the wrong record is worse than none, and small numbers match by chance: the count 17 in a table of totals is not the
-    /// order 17. So a link must hold for every result, and must have more in its favour: the ids are long, or the field has the same name
-    /// in the input and in the result. Only if there is no such link, it is enough that most lines have a result of their own.
+    /// A story about the wrong record is worse than none, and small numbers match by chance: the
+    /// count 17 in a table of totals is not the order 17. So a link must hold for every result, and
+    /// must have more in its favour: the ids are long, or the field has the same name in the input
+    /// and in the result. Only if there is no such link, it is enough that most lines have a result
+    /// of their own.
     pub(crate) fn tracer(&self, expected: &Items) -> Tracer {
         let results: Vec<_> = expected.iter().map(|(item, _)| item.parts()).collect();
         let (mut strong, mut weak) = (Vec::new(), Vec::new());
@@ -183,8 +197,8 @@ impl InputLines {
             for path in paths.chain(ids.are_long.then_some(None)) {
                 let lines = results.iter().map(|parts| ids.line_of(parts, path.as_deref()));
                 let Some(lines) = lines.collect::<Option<BTreeSet<_>>>() else { continue };
-                let has_same_name =
-                    ids.field != KEY_FIELD && path.as_deref().map(field_name) == Some(field_name(&ids.field));
+                let has_same_name = ids.field != KEY_FIELD
+                    && path.as_deref().map(field_name) == Some(field_name(&ids.field));
                 if ids.are_long || has_same_name {
                     strong.push((Arc::clone(ids), path));
                 } else if lines.len() == results.len() && 2 * lines.len() >= ids.lines.len() {
@@ -214,7 +228,8 @@ impl InputIds {
 
     /// Returns the ids in a record, each as often as one field has it.
     ///
-    /// A bundle may repeat its first id in its key. That is no duplicate, and it would be another id after a restart has shifted the bundles.
+    /// A bundle may repeat its first id in its key. That is no duplicate, and it would be another
+    /// id after a restart has shifted the bundles.
     pub(crate) fn in_record(&self, record: &OutputRecord) -> Vec<&str> {
         let mut copies = BTreeMap::<&str, usize>::new();
         for mut found in self.by_field(record).into_values() {
@@ -238,7 +253,8 @@ impl InputIds {
             found.insert(VALUE_FIELD, self.find(json.as_deref().unwrap_or(value)));
         } else {
             // An object can also have ids as the names of its fields.
-            let named: BTreeSet<_> = record.fields.iter().flat_map(|(path, _)| self.find(path)).collect();
+            let named: BTreeSet<_> =
+                record.fields.iter().flat_map(|(path, _)| self.find(path)).collect();
             found.insert(VALUE_FIELD, named.into_iter().collect());
         }
         for (path, text) in &record.fields {
@@ -248,15 +264,19 @@ impl InputIds {
         found
     }
 
-    /// Returns the ids that occur as whole words. Only the longest id at a position counts: `order-10-b` does not prove `order-10`.
+    /// Returns the ids that occur as whole words. Only the longest id at a position counts:
+    /// `order-10-b` does not prove `order-10`.
     pub(super) fn find(&self, text: &str) -> Vec<&str> {
         let (bytes, mut start, mut found) = (text.as_bytes(), 0, Vec::new());
         while start < bytes.len() {
             let mut next = start + 1;
             if is_word_start(&bytes[..start]) {
                 let ends = self.lengths.iter().rev().map(|length| start + length);
-                let mut ends = ends.filter(|end| !bytes.get(*end).is_some_and(u8::is_ascii_alphanumeric));
-                if let Some((id, _)) = ends.find_map(|end| self.lines.get_key_value(text.get(start..end)?)) {
+                let mut ends =
+                    ends.filter(|end| !bytes.get(*end).is_some_and(u8::is_ascii_alphanumeric));
+                if let Some((id, _)) =
+                    ends.find_map(|end| self.lines.get_key_value(text.get(start..end)?))
+                {
                     found.push(id.as_str());
                     next = start + id.len();
                 }
@@ -276,9 +296,12 @@ impl InputIds {
 }
 
 impl Listing {
-    /// Whether these records list all the inputs that the reference lists, however they are grouped.
+    /// Whether these records list all the inputs that the reference lists, however they are
+    /// grouped.
     pub(crate) fn is_complete_in(&self, records: &[OutputRecord]) -> bool {
-        let found = records.iter().filter_map(|record| self.ids.by_field(record).remove(self.path.as_str()));
+        let found = records
+            .iter()
+            .filter_map(|record| self.ids.by_field(record).remove(self.path.as_str()));
         let found: BTreeSet<&str> = found.flatten().collect();
         self.listed.iter().all(|id| found.contains(id.as_str()))
     }
@@ -297,7 +320,8 @@ impl Tracer {
     }
 }
 
-/// Whether a dead letter has the whole value of a line: as text, or as an object with all its fields.
+/// Whether a dead letter has the whole value of a line: as text, or as an object with all its
+/// fields.
 fn holds(letter: &OutputRecord, line: &OutputRecord) -> bool {
     let (Some(letter), Some(line)) = (&letter.value, &line.value) else { return false };
     match serde_json::from_str(letter) {
@@ -313,7 +337,8 @@ fn contains(letter: &Value, text: &str, json: Option<&Value>) -> bool {
         Value::Array(elements) => elements.iter().any(|element| contains(element, text, json)),
         Value::Object(fields) => {
             let has_field = |(name, value): (&String, &Value)| fields.get(name) == Some(value);
-            let is_copy = json.and_then(Value::as_object).is_some_and(|line| line.iter().all(has_field));
+            let is_copy =
+                json.and_then(Value::as_object).is_some_and(|line| line.iter().all(has_field));
             is_copy || fields.values().any(|value| contains(value, text, json))
         }
         _ => json == Some(letter),
@@ -331,9 +356,14 @@ fn field_name(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(_, name)| name)
 }
 
-/// Returns the value of a record in a form that stays the same if a program parses its JSON, and prints it again.
+/// Returns the value of a record in a form that stays the same if a program parses its JSON, and
+/// prints it again.
 fn comparable_value(record: &OutputRecord) -> Option<String> {
-    if record.fields.is_empty() { record.value.clone() } else { Some(format!("{:?}", record.fields)) }
+    if record.fields.is_empty() {
+        record.value.clone()
+    } else {
+        Some(format!("{:?}", record.fields))
+    }
 }
 
 fn values_of(record: &OutputRecord, field: &str) -> Vec<String> {
@@ -351,7 +381,8 @@ fn values_of(record: &OutputRecord, field: &str) -> Vec<String> {
     values
 }
 
-/// Whether a word can begin after this text. The letters of an escape, as in `\n` and `\x0c`, are no part of a word.
+/// Whether a word can begin after this text. The letters of an escape, as in `\n` and `\x0c`, are
+/// no part of a word.
 fn is_word_start(before: &[u8]) -> bool {
     match before {
         [] | [.., b'\\', b'n' | b'r' | b't'] | [.., b'\\', b'x', _, _] => true,

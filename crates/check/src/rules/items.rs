@@ -24,12 +24,14 @@ impl Item {
         Self { key: Some(id.to_owned()), ..Self::default() }
     }
 
-    /// Returns the key and the fields by their paths. Text is split into columns, which are named `@000`, `@001` and so on.
+    /// Returns the key and the fields by their paths. Text is split into columns, which are named
+    /// `@000`, `@001` and so on.
     pub(crate) fn parts(&self) -> BTreeMap<String, String> {
         let mut parts: BTreeMap<_, _> =
             self.key.iter().map(|key| (KEY_FIELD.to_owned(), key.clone())).collect();
         if let Some(text) = &self.content {
-            let separator = ['\t', '|', ',', ';'].into_iter().find(|separator| text.contains(*separator));
+            let separator =
+                ['\t', '|', ',', ';'].into_iter().find(|separator| text.contains(*separator));
             let columns: Vec<_> = match separator {
                 Some(separator) => text.split(separator).map(str::trim).collect(),
                 None => text.split_whitespace().collect(),

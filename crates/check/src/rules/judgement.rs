@@ -39,7 +39,8 @@ impl Judgement {
         Self { verdict: CheckVerdict::Undecided, facts, advice, shows_output: false }
     }
 
-    /// Takes the verdict and the advice of a judgement that shows this one to be unfounded. The facts remain true.
+    /// Takes the verdict and the advice of a judgement that shows this one to be unfounded. The
+    /// facts remain true.
     pub(crate) fn overrule(&mut self, other: Self) {
         self.facts.extend(other.facts);
         (self.verdict, self.advice) = (other.verdict, other.advice);
@@ -121,7 +122,8 @@ pub(crate) enum Fact {
     AcceptedRequests(u64),
     ReferencesDisagree,
     NeverSettles,
-    /// This part of the reference was complete even in the control run, which lacked a tenth of the input.
+    /// This part of the reference was complete even in the control run, which lacked a tenth of the
+    /// input.
     BlindComparison(ReferencePart),
     LineWithoutId {
         field: String,
@@ -145,10 +147,12 @@ pub(crate) enum Fact {
     },
     Unexpected(Source, Excerpt),
     Regrouped(Source),
-    /// All these ids are there, but the output lacks something else on which the runs without faults agree.
+    /// All these ids are there, but the output lacks something else on which the runs without
+    /// faults agree.
     DiffersBeyondIds(Source),
     Story(Box<Story>),
-    /// For each stop by its number, how many of the missing records the stopped process had received.
+    /// For each stop by its number, how many of the missing records the stopped process had
+    /// received.
     MissingByStop(BTreeMap<usize, u64>),
     Duplicates(Source, Excerpt),
     AllowedDuplicates(Source, u64),
@@ -198,7 +202,8 @@ pub(crate) enum Fact {
 
     // Retention.
     StoppedAtExpiredOffsets,
-    /// The program has stopped, but the result of a record that it had committed before is missing too.
+    /// The program has stopped, but the result of a record that it had committed before is missing
+    /// too.
     LacksCommittedResult,
     MayNeedExpiredRecords,
 

@@ -1,8 +1,9 @@
 //! The decisions of `milena check`, as pure code: it has no clock, no process and no cluster.
 //!
-//! In the order of a check: a [`Reference`](reference::Reference) is derived from the results of the runs without faults. Their
-//! [`Profile`](plan::Profile) selects the faults. In each run, a [`Completion`](completion::Completion) decides when the program has had
-//! enough time, and [`judge`](verdict::judge) turns the difference from the reference into a verdict.
+//! In the order of a check: a [`Reference`](reference::Reference) is derived from the results of
+//! the runs without faults. Their [`Profile`](plan::Profile) selects the faults. In each run, a
+//! [`Completion`](completion::Completion) decides when the program has had enough time, and
+//! [`judge`](verdict::judge) turns the difference from the reference into a verdict.
 
 mod alteration;
 pub(super) mod completion;

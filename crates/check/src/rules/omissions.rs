@@ -1,4 +1,5 @@
-//! What a verdict does not cover: the parts of the result that were not compared, and the kinds of fault that were not played.
+//! What a verdict does not cover: the parts of the result that were not compared, and the kinds of
+//! fault that were not played.
 
 use std::collections::BTreeSet;
 
@@ -14,14 +15,16 @@ pub(crate) enum Omission {
     /// A topic that the program writes, but that is ignored, is fed, or belongs to Kafka Streams.
     Topic(String),
     Fields(String, BTreeSet<String>),
-    /// This source leaves something out, such as the values of a topic that is compared by its keys.
+    /// This source leaves something out, such as the values of a topic that is compared by its
+    /// keys.
     RestOf(Source),
     OrderAndHeaders,
     /// There is no `--observe`.
     OutsideOfKafka,
 }
 
-/// Returns what a comparison of these `parts` leaves out. `other_topics` are those that the program writes, but that are not in its result.
+/// Returns what a comparison of these `parts` leaves out. `other_topics` are those that the program
+/// writes, but that are not in its result.
 pub(crate) fn omissions(
     parts: &[ReferencePart],
     other_topics: &BTreeSet<String>,

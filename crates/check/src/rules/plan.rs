@@ -1,7 +1,7 @@
 //! [`Profile`]: how a program works without faults. It decides which faults apply, how long they wait, and how their input is metered.
 //!
-//! No option of the comparison is known here. A topic that the user ignores can still be the only way of a record to the result, as a
-//! retry topic is, so the faults must hit it like any other.
+//! No option of the comparison is known here. A topic that the user ignores can still be the only
+//! way of a record to the result, as a retry topic is, so the faults must hit it like any other.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,12 +18,14 @@ const MIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
 const MIN_FEED_TIME: Duration = Duration::from_secs(30);
 /// The same in commit intervals, for a program that rarely commits.
 const FEED_TIME_IN_COMMITS: u32 = 10;
-/// Requests are held or refused for this long, because a program shows how it handles a failed request only when it gives up. For example,
-/// it may call `flush(30)` and ignore the result, or skip a record after retrying it for 1, 2, 4 and 8 s.
+/// Requests are held or refused for this long, because a program shows how it handles a failed
+/// request only when it gives up. For example, it may call `flush(30)` and ignore the result, or
+/// skip a record after retrying it for 1, 2, 4 and 8 s.
 pub(crate) const LONG_HOLD: Duration = Duration::from_secs(32);
 /// An input that keeps the program busy for longer makes the check slow.
 const MAX_WORK_TIME: Duration = Duration::from_mins(1);
-/// An input that keeps it busy for this long is enough for the faults, if it has [`MIN_ENOUGH_LINES`].
+/// An input that keeps it busy for this long is enough for the faults, if it has
+/// [`MIN_ENOUGH_LINES`].
 const ENOUGH_WORK_TIME: Duration = Duration::from_secs(20);
 const MIN_ENOUGH_LINES: usize = 50;
 
@@ -73,8 +75,8 @@ impl SlowInput {
         if run_time <= MAX_WORK_TIME {
             return None;
         }
-        let enough_lines =
-            (ENOUGH_WORK_TIME.div_duration_f64(line_time) as usize).next_multiple_of(MIN_ENOUGH_LINES);
+        let enough_lines = (ENOUGH_WORK_TIME.div_duration_f64(line_time) as usize)
+            .next_multiple_of(MIN_ENOUGH_LINES);
         let enough_lines = enough_lines.max(MIN_ENOUGH_LINES);
         (enough_lines < total).then_some(Self { line_time, run_time, enough_lines })
     }
@@ -95,8 +97,9 @@ pub(crate) struct Usage {
 
 /// The lines at the end of the input that are kept for the last rounds of a fault.
 ///
-/// If 1,000 updates leave 40 rows, an update that is lost in the middle is overwritten by the next one, and the result is right. Only a
-/// loss at the very end stays visible. The tail is much shorter than the result, so that its lines rarely overwrite each other.
+/// If 1,000 updates leave 40 rows, an update that is lost in the middle is overwritten by the next
+/// one, and the result is right. Only a loss at the very end stays visible. The tail is much
+/// shorter than the result, so that its lines rarely overwrite each other.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tail {
     /// 0 if nothing is overwritten.
@@ -106,12 +109,16 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// `output` is all that the program has written in a run without faults, whether it is compared or not.
+    /// `output` is all that the program has written in a run without faults, whether it is compared
+    /// or not.
     pub(crate) fn new(output: &RunResult, input_lines: usize) -> Self {
         let is_smaller_than_input = |size: &usize| (1..input_lines).contains(size);
-        let (mut sizes, mut topics) = (vec![output.lines.iter().collect::<BTreeSet<_>>().len()], Vec::new());
+        let (mut sizes, mut topics) =
+            (vec![output.lines.iter().collect::<BTreeSet<_>>().len()], Vec::new());
         for (name, records) in &output.topics {
-            let rows = records.iter().map(|OutputRecord { key, value, .. }| key.as_ref().or(value.as_ref()));
+            let rows = records
+                .iter()
+                .map(|OutputRecord { key, value, .. }| key.as_ref().or(value.as_ref()));
             let size = rows.collect::<BTreeSet<_>>().len();
             if size < records.len() && is_smaller_than_input(&size) {
                 sizes.push(size);
@@ -119,7 +126,11 @@ impl Tail {
             }
         }
         Self {
-            lines: sizes.into_iter().filter(is_smaller_than_input).min().map_or(0, |size| size.div_ceil(4)),
+            lines: sizes
+                .into_iter()
+                .filter(is_smaller_than_input)
+                .min()
+                .map_or(0, |size| size.div_ceil(4)),
             topics,
         }
     }
@@ -130,9 +141,11 @@ impl Tail {
     }
 }
 
-/// Returns the topics whose writes the faults disturb: all `written` ones, except for those that `is_incidental` names.
+/// Returns the topics whose writes the faults disturb: all `written` ones, except for those that
+/// `is_incidental` names.
 ///
-/// If no other topic is left, the incidental ones are disturbed after all, because the program may reach its database through them.
+/// If no other topic is left, the incidental ones are disturbed after all, because the program may
+/// reach its database through them.
 pub(crate) fn fault_targets(
     written: BTreeSet<String>,
     is_incidental: impl Fn(&str) -> bool,
@@ -147,7 +160,8 @@ pub(crate) struct Profile {
     pub(crate) usage: Usage,
     /// From its start to its first fetch or write.
     pub(crate) startup_time: Duration,
-    /// How long the check needs to start a cluster and to reset the program's state, before each run.
+    /// How long the check needs to start a cluster and to reset the program's state, before each
+    /// run.
     pub(crate) preparation_time: Duration,
     /// The longest time before a change of its result.
     pub(crate) result_pause: Duration,
@@ -188,7 +202,9 @@ impl Profile {
 
         let usage = &self.usage;
         Some(match fault {
-            _ if !setting.can_compare && !matches!(fault, Cluster(_)) => "there is no result to compare",
+            _ if !setting.can_compare && !matches!(fault, Cluster(_)) => {
+                "there is no result to compare"
+            }
             Fault::Dependency(_) if self.steps.steps.is_empty() => {
                 "no --dependency names the program's database"
             }
@@ -239,9 +255,10 @@ impl Profile {
 
     /// The share of the remaining input that is fed in this time.
     ///
-    /// A fault may take two seconds or two minutes, depending on the client's timeouts. At a constant rate, the input would either run out
-    /// or be too thin to keep work in flight. A share of what remains starts quickly and never runs out: 1,000 lines begin at 33 per
-    /// second, and still arrive at 4 per second after a minute.
+    /// A fault may take two seconds or two minutes, depending on the client's timeouts. At a
+    /// constant rate, the input would either run out or be too thin to keep work in flight. A share
+    /// of what remains starts quickly and never runs out: 1,000 lines begin at 33 per second, and
+    /// still arrive at 4 per second after a minute.
     pub(crate) fn feed_share(&self, time: Duration) -> f64 {
         time.div_duration_f64(MIN_FEED_TIME.max(self.commit_interval * FEED_TIME_IN_COMMITS))
     }
@@ -258,8 +275,11 @@ impl Profile {
             Fault::Crash(_) | Fault::Deploy => (4, 2, 2),
             Fault::Dependency(fault) => {
                 let rounds = self.steps.rounds(fault, false).len() as u32;
-                let outages =
-                    if fault == DependencyFault::Outage { self.steps.steps.len() as u64 } else { 0 };
+                let outages = if fault == DependencyFault::Outage {
+                    self.steps.steps.len() as u64
+                } else {
+                    0
+                };
                 let starts = if fault == DependencyFault::Crash { rounds } else { 0 };
                 (1 + starts, 2 * rounds, 2 * u64::from(rounds) + LONG_HOLD.as_secs() * outages)
             }

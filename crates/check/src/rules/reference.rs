@@ -1,11 +1,13 @@
 //! [`Reference`]: the right result of a program, as its runs without faults define it.
 //!
-//! Two runs of a correct program need not write the same bytes. An aggregate emits other intermediate values if its input is batched
-//! differently, and many programs add a timestamp or a random id. So each topic is compared in the strictest [`Form`] in which all runs
-//! without faults agree. If there is none, no run with faults could be judged, and the check is undecided.
+//! Two runs of a correct program need not write the same bytes. An aggregate emits other
+//! intermediate values if its input is batched differently, and many programs add a timestamp or a
+//! random id. So each topic is compared in the strictest [`Form`] in which all runs without faults
+//! agree. If there is none, no run with faults could be judged, and the check is undecided.
 //!
-//! Each form but the strictest leaves a part of the records out. If that part is the payload, every fault would pass. So only times and
-//! random ids are ignored unasked, and a form that the check has chosen by itself must notice the input that a control run lacks.
+//! Each form but the strictest leaves a part of the records out. If that part is the payload, every
+//! fault would pass. So only times and random ids are ignored unasked, and a form that the check
+//! has chosen by itself must notice the input that a control run lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,8 +51,9 @@ struct Form {
     mode: CompareMode,
     /// The fields that the user has ignored.
     ignored_fields: BTreeSet<String>,
-    /// The fields that have only times or random ids in the runs without faults. Any such value is as good as another, but nothing else is.
-    /// Suppose that a program stores the id of each payment, and `null` if the payment has failed. That record must not pass for a paid one.
+    /// The fields that have only times or random ids in the runs without faults. Any such value is
+    /// as good as another, but nothing else is. Suppose that a program stores the id of each
+    /// payment, and `null` if the payment has failed. That record must not pass for a paid one.
     generated_fields: BTreeSet<String>,
 }
 
@@ -76,7 +79,8 @@ struct ExpectedOutput {
     records: Option<Vec<OutputRecord>>,
     /// Whether the check has left a part of the records out by itself.
     needs_control: bool,
-    /// If the output is compared by its ids: what else the runs agree on. See [`find_stricter_comparison`].
+    /// If the output is compared by its ids: what else the runs agree on. See
+    /// [`find_stricter_comparison`].
     stricter: Option<(Comparison, Items)>,
     listing: Option<Listing>,
     tracer: Tracer,
@@ -92,7 +96,8 @@ pub(crate) struct Reference {
 /// All records of one output in the runs without faults, whichever of them are compared.
 pub(super) struct WholeOutput {
     pub(super) source: Source,
-    /// The records of each run in their order, each with its item, which lacks only the ignored and the generated fields.
+    /// The records of each run in their order, each with its item, which lacks only the ignored and
+    /// the generated fields.
     pub(super) runs: Vec<Vec<(Item, OutputRecord)>>,
     /// Whether the runs agree only if duplicates are not counted.
     pub(super) differs_in_copies: bool,
@@ -107,9 +112,13 @@ impl WholeOutput {
         for name in names {
             let compared = find_form(name, runs, options);
             let differs_in_copies = compared.mode == CompareMode::Distinct;
-            // Two copies of a result may differ in their timestamps, even if the comparison cannot afford to ignore those.
-            let form =
-                find_generated_fields(&Form::new(CompareMode::Records, compared.ignored_fields), name, runs);
+            // Two copies of a result may differ in their timestamps, even if the comparison cannot
+            // afford to ignore those.
+            let form = find_generated_fields(
+                &Form::new(CompareMode::Records, compared.ignored_fields),
+                name,
+                runs,
+            );
             let with_items = |run: &&RunResult| {
                 run.records(name).iter().map(|record| (form.item(record), record.clone())).collect()
             };
@@ -153,7 +162,8 @@ impl Reference {
         self.outputs.iter().any(|output| output.needs_control)
     }
 
-    /// Tests the comparison with a result that is known to be bad: that of a run whose input lacked its last tenth.
+    /// Tests the comparison with a result that is known to be bad: that of a run whose input lacked
+    /// its last tenth.
     ///
     /// # Errors
     /// An output of which the check has left a part out misses nothing in that result.
@@ -168,7 +178,8 @@ impl Reference {
         }
     }
 
-    /// Whether a later record can hide the loss of an earlier one, so that only a fault at the end of the input proves anything.
+    /// Whether a later record can hide the loss of an earlier one, so that only a fault at the end
+    /// of the input proves anything.
     pub(crate) fn can_hide_early_loss(&self, input_lines: usize) -> bool {
         self.outputs.iter().any(|output| {
             let is_table = matches!(
@@ -187,13 +198,21 @@ impl Reference {
                 continue;
             }
             let comparison = match &self.ids {
-                Some(ids) if has_ids(records, ids) => {
-                    Comparison::Ids { topic: Some(name.clone()), ids: Arc::clone(ids), counts_copies: false }
-                }
-                _ => Comparison::Topic(name.clone(), Form::new(CompareMode::Records, BTreeSet::new())),
+                Some(ids) if has_ids(records, ids) => Comparison::Ids {
+                    topic: Some(name.clone()),
+                    ids: Arc::clone(ids),
+                    counts_copies: false,
+                },
+                _ => Comparison::Topic(
+                    name.clone(),
+                    Form::new(CompareMode::Records, BTreeSet::new()),
+                ),
             };
-            let mut difference =
-                SourceDifference::new(comparison.source(), &Items::default(), &comparison.items(result));
+            let mut difference = SourceDifference::new(
+                comparison.source(),
+                &Items::default(),
+                &comparison.items(result),
+            );
             difference.letters = comparison.letters(result, &difference, &self.input);
             sources.push(difference);
         }
@@ -231,7 +250,8 @@ impl ExpectedOutput {
         ids: Option<&Arc<InputIds>>,
         options: &CompareOptions,
     ) -> Result<Self, Judgement> {
-        let records: Vec<_> = runs.iter().map(|run| records_of(run, topic.map(String::as_str))).collect();
+        let records: Vec<_> =
+            runs.iter().map(|run| records_of(run, topic.map(String::as_str))).collect();
         let chosen = topic.and_then(|name| options.modes.get(name).copied());
         let ids = ids.filter(|ids| chosen.is_none() && records.iter().any(|run| has_ids(run, ids)));
         let comparison = match (ids, topic) {
@@ -245,15 +265,15 @@ impl ExpectedOutput {
         };
         let records = records.into_iter().next().filter(|_| chosen.is_none() && ids.is_none());
         let listing = records.as_ref().and_then(|records| options.input.listing(records));
-        let items = agree(&comparison.source(), runs.iter().map(|run| comparison.items(run))).map_err(
-            |difference| {
+        let items = agree(&comparison.source(), runs.iter().map(|run| comparison.items(run)))
+            .map_err(|difference| {
                 let facts = [Fact::ReferencesDisagree].into_iter().chain(difference.facts());
                 let options = listing.iter().map(id_field_advice).chain([Advice::MakeRepeatable]);
                 let advice = [Advice::SuspectRaceOrHang].into_iter().chain(options);
                 Judgement::undecided(facts.collect(), advice.collect())
-            },
-        )?;
-        let asked_for = Form::new(chosen.unwrap_or(CompareMode::Records), options.ignored_fields.clone());
+            })?;
+        let asked_for =
+            Form::new(chosen.unwrap_or(CompareMode::Records), options.ignored_fields.clone());
         let needs_control = matches!(&comparison, Comparison::Topic(_, form) if *form != asked_for);
         let stricter = ids.and_then(|ids| find_stricter_comparison(topic, runs, ids, options));
         let tracer = options.input.tracer(&items);
@@ -279,7 +299,9 @@ impl ExpectedOutput {
             difference.is_regrouped = listing.is_complete_in(&records_of(result, source.topic()));
         }
         for (item, text) in difference.lost().iter() {
-            difference.origins.extend(self.tracer.line_of(item).map(|line| (line, text.to_owned())));
+            difference
+                .origins
+                .extend(self.tracer.line_of(item).map(|line| (line, text.to_owned())));
         }
         difference.origins.sort();
         difference.missing_results = self.missing_results(&difference, input);
@@ -287,10 +309,16 @@ impl ExpectedOutput {
         difference
     }
 
-    /// Returns what the stricter comparison misses, apart from the results of the `missing_ids`. A dead letter can excuse those, and must
-    /// not hide that another id has only a part of its results.
-    fn compare_beyond_ids(&self, result: &RunResult, missing_ids: &Items) -> Option<Box<SourceDifference>> {
-        let (Comparison::Ids { ids, .. }, Some((comparison, expected))) = (&self.comparison, &self.stricter)
+    /// Returns what the stricter comparison misses, apart from the results of the `missing_ids`. A
+    /// dead letter can excuse those, and must not hide that another id has only a part of its
+    /// results.
+    fn compare_beyond_ids(
+        &self,
+        result: &RunResult,
+        missing_ids: &Items,
+    ) -> Option<Box<SourceDifference>> {
+        let (Comparison::Ids { ids, .. }, Some((comparison, expected))) =
+            (&self.comparison, &self.stricter)
         else {
             return None;
         };
@@ -299,7 +327,8 @@ impl ExpectedOutput {
         let mut expected = expected.clone();
         expected.retain(|text| !ids.find(text).iter().any(|id| missing_ids.contains_key(id)));
 
-        let difference = SourceDifference::new(comparison.source(), &expected, &comparison.items(result));
+        let difference =
+            SourceDifference::new(comparison.source(), &expected, &comparison.items(result));
         (!difference.missing.is_empty()).then(|| Box::new(difference))
     }
 
@@ -307,9 +336,11 @@ impl ExpectedOutput {
         let lost = difference.lost();
         let expected_by_key = self.items.count_by_key();
 
-        // Equal keys can be a coincidence. By default the keys of the input are line numbers, and a program may use the numbers of its seven
-        // customers as keys. So the output has the keys of the input only if most lines occur in it.
-        let input_keys = expected_by_key.keys().filter(|key| input.count_lines_with_key(key) == 1).count();
+        // Equal keys can be a coincidence. By default the keys of the input are line numbers, and a
+        // program may use the numbers of its seven customers as keys. So the output has the keys of
+        // the input only if most lines occur in it.
+        let input_keys =
+            expected_by_key.keys().filter(|key| input.count_lines_with_key(key) == 1).count();
         let has_keys_of_input = 2 * input_keys >= input.total();
 
         let mut results = Vec::new();
@@ -340,7 +371,11 @@ impl ExpectedOutput {
             Comparison::Topic(_, form) => &form.ignored_fields | &form.generated_fields,
             Comparison::Lines | Comparison::Ids { .. } => BTreeSet::new(),
         };
-        ReferencePart { source: self.comparison.source(), total: self.items.total(), ignored_fields }
+        ReferencePart {
+            source: self.comparison.source(),
+            total: self.items.total(),
+            ignored_fields,
+        }
     }
 }
 
@@ -357,7 +392,9 @@ impl Comparison {
     fn items(&self, result: &RunResult) -> Items {
         match self {
             Self::Topic(name, form) => form.items(result.records(name)),
-            Self::Lines => result.lines.iter().map(|line| (Item::of_line(line), line.clone())).collect(),
+            Self::Lines => {
+                result.lines.iter().map(|line| (Item::of_line(line), line.clone())).collect()
+            }
             Self::Ids { topic, ids, counts_copies } => {
                 let records = records_of(result, topic.as_deref());
                 let found = records.iter().flat_map(|record| ids.in_record(record));
@@ -378,12 +415,18 @@ impl Comparison {
 
         let is_unexpected = |record: &&OutputRecord| match self {
             Self::Topic(_, form) => difference.unexpected.contains(&form.item(record)),
-            Self::Ids { ids, .. } => {
-                ids.in_record(record).iter().any(|id| difference.unexpected.contains(&Item::of_id(id)))
-            }
+            Self::Ids { ids, .. } => ids
+                .in_record(record)
+                .iter()
+                .any(|id| difference.unexpected.contains(&Item::of_id(id))),
             Self::Lines => false,
         };
-        result.records(topic).iter().filter(is_unexpected).map(|record| input.trace_letter(record)).collect()
+        result
+            .records(topic)
+            .iter()
+            .filter(is_unexpected)
+            .map(|record| input.trace_letter(record))
+            .collect()
     }
 }
 
@@ -401,9 +444,10 @@ fn id_field_advice(listing: &Listing) -> Advice {
 
 /// Returns a comparison in which the runs agree on more than the set of their ids, with its items.
 ///
-/// An id that has arrived does not prove that all of its work was done. A topic can have an invoice and a shipment for each order, and a
-/// wrong total can name the last order that it includes. But what differs may also be harmless, such as the number of an attempt, so this
-/// comparison never fails a run. It only keeps it from passing.
+/// An id that has arrived does not prove that all of its work was done. A topic can have an invoice
+/// and a shipment for each order, and a wrong total can name the last order that it includes. But
+/// what differs may also be harmless, such as the number of an attempt, so this comparison never
+/// fails a run. It only keeps it from passing.
 fn find_stricter_comparison(
     topic: Option<&String>,
     runs: &[&RunResult],
@@ -417,14 +461,17 @@ fn find_stricter_comparison(
         Some(name) => Comparison::Topic(name.clone(), find_form(name, runs, options)),
         None => Comparison::Lines,
     });
-    let copies = Comparison::Ids { topic: topic.cloned(), ids: Arc::clone(ids), counts_copies: true };
+    let copies =
+        Comparison::Ids { topic: topic.cloned(), ids: Arc::clone(ids), counts_copies: true };
     whole.into_iter().chain([copies]).find_map(|comparison| {
-        let items = agree(&comparison.source(), runs.iter().map(|run| comparison.items(run))).ok()?;
+        let items =
+            agree(&comparison.source(), runs.iter().map(|run| comparison.items(run))).ok()?;
         Some((comparison, items))
     })
 }
 
-/// Returns the strictest form in which the runs agree on a topic. If there is none, it returns the one that best shows how they differ.
+/// Returns the strictest form in which the runs agree on a topic. If there is none, it returns the
+/// one that best shows how they differ.
 fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> Form {
     use CompareMode::{Distinct, Keys, Latest, Records};
 
@@ -454,7 +501,8 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
     }
     for form in candidates {
         match agree(&form.source(topic), runs.iter().map(|run| form.items(run))) {
-            // The runs differ only in their duplicates. This form and all weaker ones would hide what `--exactly-once` asks about.
+            // The runs differ only in their duplicates. This form and all weaker ones would hide
+            // what `--exactly-once` asks about.
             Ok(_) if form.mode == Distinct && options.is_exactly_once => break,
             Ok(_) => return form,
             Err(_) => {}
@@ -463,10 +511,12 @@ fn find_form(topic: &str, results: &[&RunResult], options: &CompareOptions) -> F
     Form { mode: chosen.unwrap_or(Records), ..without_generated }
 }
 
-/// Returns the form with the fields that are generated in these runs, if a comparison can ignore them.
+/// Returns the form with the fields that are generated in these runs, if a comparison can ignore
+/// them.
 ///
-/// The only field that tells the records apart may look generated too. Without such a field, a duplicate could stand in for a lost record.
-/// So fields are ignored only if all records that were different remain different.
+/// The only field that tells the records apart may look generated too. Without such a field, a
+/// duplicate could stand in for a lost record. So fields are ignored only if all records that were
+/// different remain different.
 fn without_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Form {
     let wider = find_generated_fields(form, topic, runs);
     let keeps_records_apart = |run: &&RunResult| {
@@ -475,15 +525,17 @@ fn without_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Fo
     if wider != *form && runs.iter().all(keeps_records_apart) { wider } else { form.clone() }
 }
 
-/// Adds the generated fields to a form. A field is generated if each of its values is a random id or a time within its run, and none of
-/// them occurs in all runs.
+/// Adds the generated fields to a form. A field is generated if each of its values is a random id
+/// or a time within its run, and none of them occurs in all runs.
 fn find_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Form {
     let mut runs_with_value = BTreeMap::<(&str, String), usize>::new();
     let mut meaningful = BTreeSet::new();
     for run in runs {
         let mut values = BTreeSet::new();
         for record in run.records(topic) {
-            values.extend(record.fields.iter().map(|(path, text)| (path.as_str(), plain_value(text))));
+            values.extend(
+                record.fields.iter().map(|(path, text)| (path.as_str(), plain_value(text))),
+            );
             values.extend(record.key.iter().map(|key| (KEY_FIELD, (key.clone(), true))));
         }
         for (path, (text, is_string)) in values {
@@ -494,17 +546,25 @@ fn find_generated_fields(form: &Form, topic: &str, runs: &[&RunResult]) -> Form 
         }
     }
     meaningful.extend(
-        runs_with_value.iter().filter(|(_, count)| **count >= runs.len()).map(|((path, _), _)| *path),
+        runs_with_value
+            .iter()
+            .filter(|(_, count)| **count >= runs.len())
+            .map(|((path, _), _)| *path),
     );
-    let generated = runs_with_value.keys().map(|(path, _)| *path).filter(|path| !meaningful.contains(path));
+    let generated =
+        runs_with_value.keys().map(|(path, _)| *path).filter(|path| !meaningful.contains(path));
     let mut wider = form.clone();
     // A field inside one that the user has ignored must not count as the check's own choice.
     wider.generated_fields.extend(generated.filter(|path| !form.ignores(path)).map(str::to_owned));
     wider
 }
 
-/// Returns the items if all runs have the same ones, and otherwise the difference of a run from the first.
-fn agree(source: &Source, mut runs: impl Iterator<Item = Items>) -> Result<Items, Box<SourceDifference>> {
+/// Returns the items if all runs have the same ones, and otherwise the difference of a run from the
+/// first.
+fn agree(
+    source: &Source,
+    mut runs: impl Iterator<Item = Items>,
+) -> Result<Items, Box<SourceDifference>> {
     let first = runs.next().unwrap_or_default();
     for other in runs {
         let difference = SourceDifference::new(source.clone(), &first, &other);
@@ -526,7 +586,8 @@ impl Form {
 
     /// Whether this field, or an object around it, is ignored.
     fn ignores(&self, path: &str) -> bool {
-        let mut rests = self.ignored_fields.iter().filter_map(|ignored| path.strip_prefix(ignored.as_str()));
+        let mut rests =
+            self.ignored_fields.iter().filter_map(|ignored| path.strip_prefix(ignored.as_str()));
         rests.any(|rest| rest.is_empty() || rest.starts_with('.'))
     }
 
@@ -536,9 +597,10 @@ impl Form {
 
     /// Whether each key has its expected latest value, and at least as many records as expected.
     ///
-    /// Suppose that a ledger applies each payment once, and publishes the account's current balance for each record that it reads. After
-    /// a redelivery it publishes 30, 30, 30 where the reference has 10, 20, 30. That is right if the topic holds states, and a loss if it
-    /// holds events. Only the user knows which.
+    /// Suppose that a ledger applies each payment once, and publishes the account's current balance
+    /// for each record that it reads. After a redelivery it publishes 30, 30, 30 where the
+    /// reference has 10, 20, 30. That is right if the topic holds states, and a loss if it holds
+    /// events. Only the user knows which.
     fn may_supersede(&self, actual: &[OutputRecord], expected: &[OutputRecord]) -> bool {
         let is_complete_in = |mode| {
             let form = Self { mode, ..self.clone() };
@@ -561,7 +623,8 @@ impl Form {
                 let mut latest = BTreeMap::new();
                 for record in records {
                     let known: &mut &OutputRecord = latest.entry(&record.key).or_insert(record);
-                    // Some producers spread a key over the partitions. Only the timestamps order those records.
+                    // Some producers spread a key over the partitions. Only the timestamps order
+                    // those records.
                     if known.partition == record.partition || known.timestamp <= record.timestamp {
                         *known = record;
                     }
@@ -573,8 +636,9 @@ impl Form {
     }
 
     fn item(&self, record: &OutputRecord) -> Item {
-        let is_compared =
-            |key: &String| self.compares_keys() || !(self.ignores(KEY_FIELD) || looks_generated(key, true));
+        let is_compared = |key: &String| {
+            self.compares_keys() || !(self.ignores(KEY_FIELD) || looks_generated(key, true))
+        };
         let mut item = Item { key: record.key.clone().filter(is_compared), ..Item::default() };
         match self.mode {
             CompareMode::Keys => {}
@@ -585,7 +649,10 @@ impl Form {
                         let (value, is_string) = plain_value(text);
                         looks_generated(&value, is_string)
                     };
-                    item.fields.push((path.clone(), if is_generated { GENERATED } else { text }.to_owned()));
+                    item.fields.push((
+                        path.clone(),
+                        if is_generated { GENERATED } else { text }.to_owned(),
+                    ));
                 }
                 // An object of which all fields are ignored must not equal a tombstone.
                 item.content = item.fields.is_empty().then(String::new);

@@ -42,12 +42,18 @@ pub(crate) struct OutputRecord {
     pub(crate) timestamp: i64,
     pub(crate) key: Option<String>,
     pub(crate) value: Option<String>,
-    /// If the value is a JSON object: its innermost fields with their paths, such as `("customer.id", "7")`, sorted.
+    /// If the value is a JSON object: its innermost fields with their paths, such as
+    /// `("customer.id", "7")`, sorted.
     pub(crate) fields: Vec<(String, String)>,
 }
 
 impl OutputRecord {
-    pub(crate) fn new(partition: i32, timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
+    pub(crate) fn new(
+        partition: i32,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Self {
         let mut fields = Vec::new();
         if let Ok(Value::Object(object)) = serde_json::from_slice(value.unwrap_or_default()) {
             for (name, value) in &object {
@@ -65,7 +71,8 @@ impl OutputRecord {
     }
 }
 
-/// All elements of an array have the same path, so that one name can ignore a field in each of them. Their `indexes` go into the text.
+/// All elements of an array have the same path, so that one name can ignore a field in each of
+/// them. Their `indexes` go into the text.
 fn flatten(path: &str, indexes: &str, value: &Value, fields: &mut Vec<(String, String)>) {
     match value {
         Value::Object(object) if !object.is_empty() => {
@@ -107,13 +114,15 @@ pub(crate) fn to_text(bytes: &[u8]) -> String {
 /// The applications of Kafka Streams in a program, which keep some topics for themselves.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StreamsApplications {
-    /// The `application.id` of each, which is the id of its group, and the prefix of its internal topics.
+    /// The `application.id` of each, which is the id of its group, and the prefix of its internal
+    /// topics.
     ids: Vec<String>,
 }
 
 impl StreamsApplications {
-    /// The name of a topic proves nothing, because any program can call an output `billing-history-changelog`. But Kafka Streams also names
-    /// its clients after its threads, even if the user has set `client.id`.
+    /// The name of a topic proves nothing, because any program can call an output
+    /// `billing-history-changelog`. But Kafka Streams also names its clients after its threads,
+    /// even if the user has set `client.id`.
     pub(crate) fn detect(groups: Vec<String>, client_ids: &BTreeSet<String>) -> Self {
         let is_streams = client_ids.iter().any(|id| id.contains("-StreamThread-"));
         Self { ids: if is_streams { groups } else { Vec::new() } }
@@ -128,9 +137,11 @@ impl StreamsApplications {
             "-subscription-response-topic",
         ];
 
-        let mut names = self.ids.iter().filter_map(|id| topic.strip_prefix(id.as_str())?.strip_prefix('-'));
+        let mut names =
+            self.ids.iter().filter_map(|id| topic.strip_prefix(id.as_str())?.strip_prefix('-'));
         names.any(|name| {
-            name.starts_with("KTABLE-FK-JOIN-") || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+            name.starts_with("KTABLE-FK-JOIN-")
+                || SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
         })
     }
 }

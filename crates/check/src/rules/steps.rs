@@ -1,28 +1,34 @@
-//! The steps of a program at its dependencies: what a step is, how many follow the input, and which of them a fault plays.
+//! The steps of a program at its dependencies: what a step is, how many follow the input, and which
+//! of them a fault plays.
 //!
-//! A *step* is what the program sends on a connection until the dependency answers. Steps are numbered for each dependency, from the moment
-//! at which an idle program has received one line of input. With a single line, a program that works on batches takes each of its steps
-//! exactly once. With a burst, the first twenty steps could all be the same statement for different records.
+//! A *step* is what the program sends on a connection until the dependency answers. Steps are
+//! numbered for each dependency, from the moment at which an idle program has received one line of
+//! input. With a single line, a program that works on batches takes each of its steps exactly once.
+//! With a burst, the first twenty steps could all be the same statement for different records.
 //!
-//! A single line does not fill a batch, though, and a program may handle errors differently where it flushes a full one. So the faults that
-//! cause errors also have two rounds with a burst.
+//! A single line does not fill a batch, though, and a program may handle errors differently where
+//! it flushes a full one. So the faults that cause errors also have two rounds with a burst.
 
 use std::ops::Range;
 
 use crate::args::fault::DependencyFault;
 
-/// The most steps at one dependency that are played. A program that polls its database never stops taking steps.
+/// The most steps at one dependency that are played. A program that polls its database never stops
+/// taking steps.
 pub(crate) const MAX_STEPS: u64 = 20;
-/// So many lines are fed one by one before the portions grow, because the program may skip a line or take a shorter way for it.
+/// So many lines are fed one by one before the portions grow, because the program may skip a line
+/// or take a shorter way for it.
 const SINGLE_LINES: usize = 6;
 
 /// Divides the traffic of one connection into steps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// The next bytes of the program begin a step. What the dependency sends now, such as a greeting, belongs to none.
+    /// The next bytes of the program begin a step. What the dependency sends now, such as a
+    /// greeting, belongs to none.
     #[default]
     Answered,
-    /// Further bytes of the program belong to the same step, such as the body of a request after its headers.
+    /// Further bytes of the program belong to the same step, such as the body of a request after
+    /// its headers.
     Unanswered,
 }
 
@@ -32,14 +38,16 @@ impl Turn {
         std::mem::replace(self, Self::Unanswered) == Self::Answered
     }
 
-    /// Notes bytes of the dependency or the end of the connection, and returns whether that ends a step.
+    /// Notes bytes of the dependency or the end of the connection, and returns whether that ends a
+    /// step.
     pub(crate) fn record_response(&mut self) -> bool {
         std::mem::replace(self, Self::Answered) == Self::Unanswered
     }
 }
 
-/// The numbers of lines that are fed, one portion after the other, until the program has taken the steps that the check waits for. They
-/// grow in the end, because a program may act only on a full batch, or need a dependency for only one line in a hundred.
+/// The numbers of lines that are fed, one portion after the other, until the program has taken the
+/// steps that the check waits for. They grow in the end, because a program may act only on a full
+/// batch, or need a dependency for only one line in a hundred.
 pub(crate) fn portions() -> impl Iterator<Item = usize> {
     let growing = std::iter::successors(Some(2_usize), |lines| Some(lines.saturating_mul(2)));
     std::iter::repeat_n(1, SINGLE_LINES).chain(growing)
@@ -59,8 +67,8 @@ impl StepCounts {
         self.0.len() >= SINGLE_LINES && self.used().count() >= 2
     }
 
-    /// The steps of the longest work on a portion. The first use of a dependency counts only if it is the only one, because it may include
-    /// a login and the preparation of statements.
+    /// The steps of the longest work on a portion. The first use of a dependency counts only if it
+    /// is the only one, because it may include a login and the preparation of statements.
     pub(crate) fn steps(&self) -> u64 {
         self.used().skip(1).max().or(self.used().next()).unwrap_or(0)
     }
@@ -74,7 +82,8 @@ impl StepCounts {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DependencyId(pub(crate) usize);
 
-/// The protocol of a dependency, as far as the check tells protocols apart. It can make up an error response only in plain HTTP/1.
+/// The protocol of a dependency, as far as the check tells protocols apart. It can make up an error
+/// response only in plain HTTP/1.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum WireProtocol {
     Http1,
@@ -85,7 +94,8 @@ pub(crate) enum WireProtocol {
 }
 
 impl WireProtocol {
-    /// Recognises the first bytes of a step. HTTP/2 and TLS show only in the first step of a connection.
+    /// Recognises the first bytes of a step. HTTP/2 and TLS show only in the first step of a
+    /// connection.
     pub(crate) fn of_step(bytes: &[u8]) -> Self {
         // The parser has no room for headers, so it stops after the request line.
         let mut request = httparse::Request::new(&mut []);
@@ -122,8 +132,8 @@ impl SeenProtocols {
         }
     }
 
-    /// A single request that other steps follow is the upgrade of a connection, for example to a WebSocket. A fault would wait in vain for
-    /// another one.
+    /// A single request that other steps follow is the upgrade of a connection, for example to a
+    /// WebSocket. A fault would wait in vain for another one.
     pub(crate) fn protocol(self) -> WireProtocol {
         let is_http1 = self.http1_steps > 1 || (self.http1_steps == 1 && self.other_steps == 0);
         if is_http1 { WireProtocol::Http1 } else { self.opaque.unwrap_or_default() }
@@ -137,7 +147,8 @@ pub(crate) struct StepProfile {
     pub(crate) steps: Vec<u64>,
     /// The protocol of each dependency, by [`DependencyId`].
     pub(crate) protocols: Vec<WireProtocol>,
-    /// Whether the program commits even a single line, so that a commit shows when it has finished a portion.
+    /// Whether the program commits even a single line, so that a commit shows when it has finished
+    /// a portion.
     pub(crate) commits_each_portion: bool,
 }
 
@@ -161,7 +172,10 @@ impl StepAction {
     pub(crate) fn stops_program(self) -> bool {
         matches!(
             self,
-            Self::KillBefore | Self::KillAfter | Self::KillDuringOutage | Self::TerminateDuringOutage
+            Self::KillBefore
+                | Self::KillAfter
+                | Self::KillDuringOutage
+                | Self::TerminateDuringOutage
         )
     }
 }
@@ -187,17 +201,20 @@ pub(crate) struct StepRound {
 }
 
 impl StepProfile {
-    /// Returns the rounds of a fault. If later lines can overwrite the damage (`has_tail`), those with single lines are played again at the
-    /// end of the input.
+    /// Returns the rounds of a fault. If later lines can overwrite the damage (`has_tail`), those
+    /// with single lines are played again at the end of the input.
     ///
-    /// An outage also begins at each step in turn. Suppose that a program exits if its `SELECT` fails, but swallows an error of the `INSERT`
-    /// that follows. An outage that begins between two records would only ever meet the `SELECT`. The long outage is too slow for that, and
-    /// begins only at the last step, which is the most likely one to write. So do the two stops during an outage. The kill catches a
-    /// program that keeps its failed records in memory for a retry, and commits them in the meantime. SIGTERM catches one that leaves its
-    /// retry loop at a shutdown, and then commits.
+    /// An outage also begins at each step in turn. Suppose that a program exits if its `SELECT`
+    /// fails, but swallows an error of the `INSERT` that follows. An outage that begins between two
+    /// records would only ever meet the `SELECT`. The long outage is too slow for that, and begins
+    /// only at the last step, which is the most likely one to write. So do the two stops during an
+    /// outage. The kill catches a program that keeps its failed records in memory for a retry, and
+    /// commits them in the meantime. SIGTERM catches one that leaves its retry loop at a shutdown,
+    /// and then commits.
     ///
-    /// Where a brief outage is played at an HTTP API, so are error responses. Most libraries raise an error if a connection fails, but leave
-    /// it to the program to look at the status of a response.
+    /// Where a brief outage is played at an HTTP API, so are error responses. Most libraries raise
+    /// an error if a connection fails, but leave it to the program to look at the status of a
+    /// response.
     pub(crate) fn rounds(&self, fault: DependencyFault, has_tail: bool) -> Vec<StepRound> {
         use StepAction::*;
 
@@ -205,25 +222,36 @@ impl StepProfile {
         let (at_each_step, at_last_step, in_burst): (&[_], &[_], &[_]) = match fault {
             DependencyFault::Crash => (&[KillBefore, KillAfter], &[], &[]),
             DependencyFault::LostResponse => (&[LoseResponse], &[], &[LoseResponse]),
-            DependencyFault::Outage => {
-                (&[BriefOutage], &[KillDuringOutage, TerminateDuringOutage, LongOutage], &[BriefOutage])
-            }
+            DependencyFault::Outage => (
+                &[BriefOutage],
+                &[KillDuringOutage, TerminateDuringOutage, LongOutage],
+                &[BriefOutage],
+            ),
         };
         let mut rounds = Vec::new();
         for (index, steps) in self.steps.iter().enumerate() {
             let mut add = |input, step, actions: &[StepAction]| {
                 let dependency = DependencyId(index);
-                rounds.extend(actions.iter().map(|&action| StepRound { dependency, step, action, input }));
-                if actions.contains(&BriefOutage) && self.protocols.get(index) == Some(&WireProtocol::Http1) {
+                rounds.extend(actions.iter().map(|&action| StepRound {
+                    dependency,
+                    step,
+                    action,
+                    input,
+                }));
+                if actions.contains(&BriefOutage)
+                    && self.protocols.get(index) == Some(&WireProtocol::Http1)
+                {
                     rounds.push(StepRound { dependency, step, action: ErrorResponses, input });
                 }
             };
             let last_step = MAX_STEPS.min(*steps);
-            for input in [RoundInput::Line].into_iter().chain(has_tail.then_some(RoundInput::Tail)) {
+            for input in [RoundInput::Line].into_iter().chain(has_tail.then_some(RoundInput::Tail))
+            {
                 (1..=last_step).for_each(|step| add(input, step, at_each_step));
                 add(input, last_step, at_last_step);
             }
-            // After a pause, a program may flush the first line of a burst alone. Its first full batch then begins with the next step.
+            // After a pause, a program may flush the first line of a burst alone. Its first full
+            // batch then begins with the next step.
             add(RoundInput::Burst, 1, in_burst);
             add(RoundInput::Burst, last_step + 1, in_burst);
         }
@@ -234,11 +262,13 @@ impl StepProfile {
 
 /// Finds a round that fails a run by itself, by playing half of the suspected rounds at a time.
 ///
-/// A total that is too low cannot be traced to a line of the input, so only an experiment can tell which round has done the damage.
+/// A total that is too low cannot be traced to a line of the input, so only an experiment can tell
+/// which round has done the damage.
 #[derive(Debug)]
 pub(crate) struct Bisection {
     suspects: Range<usize>,
-    /// Whether a run with exactly these rounds has failed. Otherwise they are suspected only because the others have passed.
+    /// Whether a run with exactly these rounds has failed. Otherwise they are suspected only
+    /// because the others have passed.
     is_confirmed: bool,
 }
 
@@ -405,7 +435,11 @@ mod tests {
         ];
         for (portions, steps, is_complete) in cases {
             let counts = StepCounts(portions.to_vec());
-            assert_eq!((counts.steps(), counts.is_complete()), (steps, is_complete), "{portions:?}");
+            assert_eq!(
+                (counts.steps(), counts.is_complete()),
+                (steps, is_complete),
+                "{portions:?}"
+            );
         }
     }
 }

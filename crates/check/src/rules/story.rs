@@ -1,13 +1,15 @@
 //! [`RunHistory`]: what happened to each line of the input, and what the fault did meanwhile.
 //!
-//! All of it comes from the cluster's journal, whose times are milliseconds since the start of the run. So a fault needs no code to appear in
-//! a [`Story`]. It only has to be in the journal, as each intercept and each downtime is.
+//! All of it comes from the cluster's journal, whose times are milliseconds since the start of the
+//! run. So a fault needs no code to appear in a [`Story`]. It only has to be in the journal, as
+//! each intercept and each downtime is.
 
 use std::collections::BTreeMap;
 
 use milena_broker::internal::ReadHistory;
 
-/// A program that never reaches a commit gets a record again after each restart. A story keeps this many events at each of its ends.
+/// A program that never reaches a commit gets a record again after each restart. A story keeps this
+/// many events at each of its ends.
 const KEPT_EVENTS: usize = 5;
 
 /// The position of a line among those of all fed files.
@@ -65,7 +67,8 @@ pub(crate) struct Story {
     pub(crate) place: InputPlace,
     /// With their times, sorted.
     pub(crate) events: Vec<(u64, StoryEvent)>,
-    /// For each delivery, how the process that has received it ended; `None` if it ran until the end of the run.
+    /// For each delivery, how the process that has received it ended; `None` if it ran until the
+    /// end of the run.
     pub(crate) deliveries: Vec<Option<ProcessEnd>>,
     /// Whether a later process has received the record again.
     pub(crate) is_redelivered_after_restart: bool,
@@ -76,12 +79,16 @@ impl RunHistory {
     pub(crate) fn story(&self, line: LineIndex, result: &str) -> Option<Story> {
         let place = self.places.get(&line)?;
         let reads = self.reads.get(&place.partition)?;
-        let deliveries = reads.deliveries.iter().filter(|(_, offsets)| offsets.contains(&place.offset));
+        let deliveries =
+            reads.deliveries.iter().filter(|(_, offsets)| offsets.contains(&place.offset));
         let delivered_at: Vec<u64> = deliveries.map(|(at, _)| *at).collect();
         let (first, last) = (delivered_at.first().copied(), delivered_at.last().copied());
-        // A commit before the last delivery has not lasted. It may have been a part of a transaction that was aborted.
-        let commit = reads.commits.iter().find(|(at, offset)| *offset > place.offset && Some(*at) >= last);
-        // The story ends with the last process that has seen the record, because that process could still have written its result.
+        // A commit before the last delivery has not lasted. It may have been a part of a
+        // transaction that was aborted.
+        let commit =
+            reads.commits.iter().find(|(at, offset)| *offset > place.offset && Some(*at) >= last);
+        // The story ends with the last process that has seen the record, because that process could
+        // still have written its result.
         let until = match (last, commit) {
             (Some(last), _) => self.end_after(last).map_or(u64::MAX, |end| end.from_ms),
             (None, Some((at, _))) => *at,
@@ -89,12 +96,17 @@ impl RunHistory {
         };
         let mut events = Vec::new();
         for (index, at) in delivered_at.iter().enumerate() {
-            events.push((*at, if index == 0 { StoryEvent::Delivered } else { StoryEvent::DeliveredAgain }));
+            events.push((
+                *at,
+                if index == 0 { StoryEvent::Delivered } else { StoryEvent::DeliveredAgain },
+            ));
         }
         events.extend(commit.map(|(at, offset)| (*at, StoryEvent::Committed(*offset))));
         for fault in self.faults.iter().filter(|fault| fault.from_ms <= until) {
-            // A downtime lasts until the next process is seen at work, which is a moment after its first delivery.
-            let over_at = if fault.end.is_some() { fault.from_ms } else { fault.to_ms.unwrap_or(u64::MAX) };
+            // A downtime lasts until the next process is seen at work, which is a moment after its
+            // first delivery.
+            let over_at =
+                if fault.end.is_some() { fault.from_ms } else { fault.to_ms.unwrap_or(u64::MAX) };
             if Some(over_at) >= first {
                 events.push((fault.from_ms, StoryEvent::Fault(fault.clone())));
             }
@@ -123,8 +135,9 @@ impl RunHistory {
 
     /// Whether any record was delivered twice.
     pub(crate) fn has_redelivery(&self) -> bool {
-        let goes_back =
-            |reads: &ReadHistory| reads.deliveries.windows(2).any(|pair| pair[1].1.start < pair[0].1.end);
+        let goes_back = |reads: &ReadHistory| {
+            reads.deliveries.windows(2).any(|pair| pair[1].1.start < pair[0].1.end)
+        };
         self.reads.values().any(goes_back)
     }
 
@@ -137,16 +150,18 @@ impl RunHistory {
     }
 }
 
-/// Returns the story that leaves the least doubt: that of a record which was delivered only once, if there is one.
+/// Returns the story that leaves the least doubt: that of a record which was delivered only once,
+/// if there is one.
 pub(super) fn clearest(stories: &[Story]) -> Option<&Story> {
     stories.iter().min_by_key(|story| (story.deliveries.is_empty(), story.deliveries.len()))
 }
 
 /// For each listed stop, the number of these records that the stopped process had received.
 ///
-/// A record that two processes have received counts for both. The first may have marked it as done, or the second may have committed it
-/// too early, and the brokers cannot tell which. If most records have passed through even more processes, the numbers point to no stop,
-/// and the result is empty.
+/// A record that two processes have received counts for both. The first may have marked it as done,
+/// or the second may have committed it too early, and the brokers cannot tell which. If most
+/// records have passed through even more processes, the numbers point to no stop, and the result is
+/// empty.
 pub(super) fn records_by_stop(stories: &[Story]) -> BTreeMap<usize, u64> {
     let mut records = BTreeMap::<usize, u64>::new();
     for story in stories {

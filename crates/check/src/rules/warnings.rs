@@ -1,7 +1,8 @@
 //! [`Warning`]: what looks wrong in the runs without faults.
 //!
-//! These runs define the right result, so a mistake that needs no fault would become a part of the reference. Only the user knows whether it
-//! is one. A program may write a record twice on purpose, or keep its offsets in a database. So a warning never changes a verdict.
+//! These runs define the right result, so a mistake that needs no fault would become a part of the
+//! reference. Only the user knows whether it is one. A program may write a record twice on purpose,
+//! or keep its offsets in a database. So a warning never changes a verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,8 @@ pub(crate) enum Warning {
     UncommittedEnd(u64),
 }
 
-/// Returns the warnings about the results of the runs without faults, which need not agree. Each is about the run in which it is worst.
+/// Returns the warnings about the results of the runs without faults, which need not agree. Each is
+/// about the run in which it is worst.
 pub(crate) fn inspect_results(runs: &[&RunResult], options: &CompareOptions) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for output in WholeOutput::all(runs, options) {
@@ -35,7 +37,8 @@ pub(crate) fn inspect_results(runs: &[&RunResult], options: &CompareOptions) -> 
             let items: Items = records.iter().map(entry).collect();
             let tracer = options.input.tracer(&items);
 
-            // Equal records that cannot be traced may be the results of different inputs, such as a count that has not changed.
+            // Equal records that cannot be traced may be the results of different inputs, such as a
+            // count that has not changed.
             if tracer.has_links() || output.differs_in_copies {
                 keep_larger(&mut duplicates, items.without(&items.clone().without_duplicates()));
             }
@@ -55,7 +58,8 @@ pub(crate) fn inspect_results(runs: &[&RunResult], options: &CompareOptions) -> 
     warnings
 }
 
-/// `last` is the end of a run without faults, in which the program has had the whole timeout to commit its input.
+/// `last` is the end of a run without faults, in which the program has had the whole timeout to
+/// commit its input.
 pub(crate) fn inspect_commits(last: Sample) -> Option<Warning> {
     match last.commits {
         _ if last.fed == 0 || !last.is_fetched => None,
@@ -67,9 +71,14 @@ pub(crate) fn inspect_commits(last: Sample) -> Option<Warning> {
 
 /// Returns the records that a later input has overtaken.
 ///
-/// Kafka orders only the records of one partition, and a program owes that order only to inputs with the same topic and key. Only the
-/// first result of each input counts, because a duplicate, or a shipment that follows a batch of invoices, does not change the order.
-fn find_late_records(records: &[(Item, OutputRecord)], tracer: &Tracer, input: &InputLines) -> Items {
+/// Kafka orders only the records of one partition, and a program owes that order only to inputs
+/// with the same topic and key. Only the first result of each input counts, because a duplicate, or
+/// a shipment that follows a batch of invoices, does not change the order.
+fn find_late_records(
+    records: &[(Item, OutputRecord)],
+    tracer: &Tracer,
+    input: &InputLines,
+) -> Items {
     let mut seen_by_key = BTreeMap::<_, BTreeSet<LineIndex>>::new();
     let mut late = Vec::new();
 

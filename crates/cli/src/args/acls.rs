@@ -15,7 +15,8 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(crate) enum AclsCommand {
-    /// List all ACLs, or those that apply to the given resources, including prefixed and wildcard ACLs
+    /// List all ACLs, or those that apply to the given resources, including prefixed and wildcard
+    /// ACLs
     List {
         #[command(flatten)]
         resources: AclResources,
@@ -33,7 +34,8 @@ pub(crate) enum AclsCommand {
     #[command(group = required("principals", &["allow_principal", "deny_principal"]))]
     #[command(group = required("operations", &["operation", "producer", "consumer"]))]
     Add(AclArgs),
-    /// Remove the ACLs of exactly these resources. If you omit the principal, host or operation, any value matches
+    /// Remove the ACLs of exactly these resources. If you omit the principal, host or operation,
+    /// any value matches
     Remove {
         #[command(flatten)]
         acls: AclArgs,
@@ -60,10 +62,12 @@ pub(crate) struct AclArgs {
     /// Only for clients with this IP address or in this CIDR block. May be repeated
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) host: Vec<String>,
-    /// For example all, read, write, create, delete, alter, describe, describe-configs, alter-configs
+    /// For example all, read, write, create, delete, alter, describe, describe-configs,
+    /// alter-configs
     #[arg(long, value_name = "OPERATION,…", value_delimiter = ',', value_parser = operation)]
     pub(crate) operation: Vec<AclOperation>,
-    /// The operations of a producer: write, describe and create for topics; write and describe for transactional ids
+    /// The operations of a producer: write, describe and create for topics; write and describe for
+    /// transactional ids
     #[arg(long, requires = "topic")]
     pub(crate) producer: bool,
     /// The operations of a consumer: read and describe for topics; read for groups
@@ -91,14 +95,17 @@ pub(crate) struct AclResources {
 
 impl AclResources {
     pub(crate) fn patterns(&self, is_prefixed: bool) -> Vec<ResourcePattern> {
-        let ids =
-            self.transactional_id.iter().map(|id| ResourcePattern::new(ResourceType::TransactionalId, id));
+        let ids = self
+            .transactional_id
+            .iter()
+            .map(|id| ResourcePattern::new(ResourceType::TransactionalId, id));
         let named = self
             .topic
             .iter()
             .map(ResourcePattern::topic)
             .chain(self.group.iter().map(ResourcePattern::group));
-        let named = named.chain(ids).map(|pattern| if is_prefixed { pattern.prefixed() } else { pattern });
+        let named =
+            named.chain(ids).map(|pattern| if is_prefixed { pattern.prefixed() } else { pattern });
         named.chain(self.cluster.then(ResourcePattern::cluster)).collect()
     }
 }

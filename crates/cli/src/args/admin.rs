@@ -1,4 +1,5 @@
-//! The arguments of `milena configs`, `features`, `log-dirs` and `transactions`, and of `milena topics alter` and `reassign`.
+//! The arguments of `milena configs`, `features`, `log-dirs` and `transactions`, and of
+//! `milena topics alter` and `reassign`.
 
 use std::path::PathBuf;
 
@@ -38,7 +39,8 @@ pub(crate) struct AdminArgs {
 /// Show and change the settings of topics, brokers, loggers, groups and client metrics
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigsCommand {
-    /// Show the settings that differ from their defaults. If no resource is given, show all dynamic settings in the cluster
+    /// Show the settings that differ from their defaults. If no resource is given, show all dynamic
+    /// settings in the cluster
     Describe {
         #[command(flatten)]
         resources: ConfigResources,
@@ -132,7 +134,8 @@ impl TopicName {
 pub(crate) struct AlterTopicArgs {
     #[command(flatten)]
     pub(crate) topic: TopicName,
-    /// The new number of partitions. It can only be increased, and doing so changes which partition each key goes to
+    /// The new number of partitions. It can only be increased, and doing so changes which partition
+    /// each key goes to
     #[arg(short, long, value_name = "N")]
     pub(crate) partitions: Option<i32>,
     /// A topic setting. May be repeated
@@ -154,7 +157,8 @@ pub(crate) struct ReassignArgs {
     /// A topic, or some of its partitions. May be repeated
     #[arg(short, long, value_name = "TOPIC[:N,…]", requires = "goal")]
     pub(crate) topic: Vec<TopicSelector>,
-    /// Spread the replicas evenly over these brokers, with few moves. The replicas of a partition go to different racks
+    /// Spread the replicas evenly over these brokers, with few moves. The replicas of a partition
+    /// go to different racks
     #[arg(long, value_name = "ID,…", value_delimiter = ',', requires = "topic")]
     pub(crate) brokers: Vec<i32>,
     /// Change the number of replicas
@@ -166,7 +170,8 @@ pub(crate) struct ReassignArgs {
     /// Cancel the reassignments of the topics given with -t, or all reassignments
     #[arg(long)]
     pub(crate) cancel: bool,
-    /// Limit the replication traffic of each broker to this many bytes per second, until the partitions have moved
+    /// Limit the replication traffic of each broker to this many bytes per second, until the
+    /// partitions have moved
     #[arg(long, value_name = "BYTES", conflicts_with = "cancel", value_parser = clap::value_parser!(i64).range(1..))]
     pub(crate) throttle: Option<i64>,
     /// At the end, remove the throttles that earlier commands left behind
@@ -243,7 +248,8 @@ pub(crate) enum TransactionsCommand {
     DescribeProducers(ProducersArgs),
     /// Find open transactions that no coordinator will end. They block read_committed consumers
     FindHanging {
-        /// Report only transactions that have written nothing for this long. Use the brokers' transaction.max.timeout.ms
+        /// Report only transactions that have written nothing for this long. Use the brokers'
+        /// transaction.max.timeout.ms
         #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "15m")]
         max_transaction_timeout: i64,
         #[command(flatten)]
@@ -289,6 +295,7 @@ pub(crate) struct ProducersArgs {
 }
 
 fn feature_level(text: &str) -> Result<(String, i16), &'static str> {
-    let parsed = text.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
+    let parsed =
+        text.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
     parsed.ok_or("expected a feature and a number, such as group.version=1")
 }

@@ -6,21 +6,30 @@ use milena_protocol::HostPort;
 
 const DEFAULT_PORT: u16 = 9092;
 
-/// Adds Kafka's port to each host without one. Leaves invalid entries as they are, so that the client names them in its error.
+/// Adds Kafka's port to each host without one. Leaves invalid entries as they are, so that the
+/// client names them in its error.
 pub(super) fn with_default_port(list: &str) -> String {
-    let entries = list.split(',').map(|entry| completed(entry.trim()).unwrap_or_else(|| entry.to_owned()));
+    let entries =
+        list.split(',').map(|entry| completed(entry.trim()).unwrap_or_else(|| entry.to_owned()));
     entries.collect::<Vec<_>>().join(",")
 }
 
 fn completed(entry: &str) -> Option<String> {
     let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let is_ipv6 = |text: &str| text.split('%').next().is_some_and(|text| text.parse::<Ipv6Addr>().is_ok());
-    // A number is a port without its host. In `::1:9092`, the end may be a port or a part of the address.
-    if is_number(entry) || entry.rsplit_once(':').is_some_and(|(host, end)| is_ipv6(host) && is_number(end)) {
+    let is_ipv6 =
+        |text: &str| text.split('%').next().is_some_and(|text| text.parse::<Ipv6Addr>().is_ok());
+    // A number is a port without its host. In `::1:9092`, the end may be a port or a part of the
+    // address.
+    if is_number(entry)
+        || entry.rsplit_once(':').is_some_and(|(host, end)| is_ipv6(host) && is_number(end))
+    {
         return None;
     }
-    let address =
-        if is_ipv6(entry) { format!("[{entry}]:{DEFAULT_PORT}") } else { format!("{entry}:{DEFAULT_PORT}") };
+    let address = if is_ipv6(entry) {
+        format!("[{entry}]:{DEFAULT_PORT}")
+    } else {
+        format!("{entry}:{DEFAULT_PORT}")
+    };
     HostPort::parse(&address).is_some().then_some(address)
 }
 

@@ -34,22 +34,27 @@ Exit codes: 0 passed; 1 a result differed, records were lost, or the program sto
 
 /// Crash a service and its brokers, and check that its results stay the same
 ///
-/// The program first runs twice without faults, which defines the right result. It then runs once for each fault, and must produce that
-/// result again. Each run gets a new cluster of three brokers in memory. The program finds them in KAFKA_BOOTSTRAP_SERVERS, an empty
-/// directory in MILENA_RUN_DIR, and the name of the run in MILENA_SCENARIO. {bootstrap}, {dir} and {scenario} in its arguments are
-/// replaced. It is restarted if it exits, and gets SIGTERM at the end of each run.
+/// The program first runs twice without faults, which defines the right result. It then runs once
+/// for each fault, and must produce that result again. Each run gets a new cluster of three brokers
+/// in memory. The program finds them in KAFKA_BOOTSTRAP_SERVERS, an empty directory in
+/// MILENA_RUN_DIR, and the name of the run in MILENA_SCENARIO. {bootstrap}, {dir} and {scenario} in
+/// its arguments are replaced. It is restarted if it exits, and gets SIGTERM at the end of each
+/// run.
 ///
-/// Without a COMMAND, the program and its options come from a table such as [check.billing] in milena.toml. Its keys are `command` and the
-/// names of these options, and the command line overrides them.
+/// Without a COMMAND, the program and its options come from a table such as [check.billing] in
+/// milena.toml. Its keys are `command` and the names of these options, and the command line
+/// overrides them.
 #[allow(rustdoc::broken_intra_doc_links, reason = "this text is the help of the command")]
-// No option `requires` another one, because that one may be in the file. The check validates such combinations.
+// No option `requires` another one, because that one may be in the file. The check validates such
+// combinations.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct CheckCommand {
     /// The service in milena.toml to check [default: all of them]
     #[arg(value_name = "SERVICE")]
     pub(crate) service: Option<String>,
-    /// Read this file instead of milena.toml. Its paths are relative to its directory, in which the commands run too
+    /// Read this file instead of milena.toml. Its paths are relative to its directory, in which the
+    /// commands run too
     #[arg(long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
     /// The other options as the user has written them.
@@ -57,7 +62,8 @@ pub(crate) struct CheckCommand {
     pub(crate) given: Vec<GivenOption>,
     #[command(flatten)]
     pub(crate) args: CheckArgs,
-    /// A setting of the topics that the check creates, such as min.insync.replicas=1. May be repeated
+    /// A setting of the topics that the check creates, such as min.insync.replicas=1. May be
+    /// repeated
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = SettingParser(setting))]
     pub(crate) topic_configs: Vec<Property>,
     /// A broker setting with its Kafka name. May be repeated

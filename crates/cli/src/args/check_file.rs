@@ -1,7 +1,8 @@
 //! `milena.toml`: the options of `milena check` for one or several services.
 //!
-//! The file has no schema of its own. Each key of a service becomes the option of that name, the options of the command line are added, and
-//! the result goes through the parser of the command line. So both have the same names, values and errors.
+//! The file has no schema of its own. Each key of a service becomes the option of that name, the
+//! options of the command line are added, and the result goes through the parser of the command
+//! line. So both have the same names, values and errors.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -19,13 +20,16 @@ const COMMAND_KEY: &str = "command";
 
 impl GivenOption {
     fn new(option: &Arg, value: Option<OsString>) -> Self {
-        let text =
-            value.as_ref().filter(|_| value_name(option).contains('=')).map(|value| value.to_string_lossy());
+        let text = value
+            .as_ref()
+            .filter(|_| value_name(option).contains('='))
+            .map(|value| value.to_string_lossy());
         let entry = text.and_then(|text| Some(text.split_once('=')?.0.to_owned()));
         Self { name: option.get_long().unwrap_or_default().to_owned(), value, entry }
     }
 
-    /// `--set-env DEBUG=1` replaces only that variable of the file, but `--skip outage` replaces the whole list.
+    /// `--set-env DEBUG=1` replaces only that variable of the file, but `--skip outage` replaces
+    /// the whole list.
     fn overrides(&self, other: &Self) -> bool {
         (&self.name, &self.entry) == (&other.name, &other.entry)
     }
@@ -43,8 +47,9 @@ impl GivenOption {
 /// Returns the options that the user has written, except for `--file`.
 pub(super) fn given_options(matches: &ArgMatches) -> Vec<GivenOption> {
     let mut given = Vec::new();
-    for option in
-        parser().get_arguments().filter(|option| option.get_long().is_some_and(|name| name != "file"))
+    for option in parser()
+        .get_arguments()
+        .filter(|option| option.get_long().is_some_and(|name| name != "file"))
     {
         let id = option.get_id().as_str();
         if matches.value_source(id) != Some(ValueSource::CommandLine) {
@@ -60,7 +65,8 @@ pub(super) fn given_options(matches: &ArgMatches) -> Vec<GivenOption> {
     given
 }
 
-/// Returns the checks that a command line asks for. One that has a program, and names neither a service nor a file, does not use the file.
+/// Returns the checks that a command line asks for. One that has a program, and names neither a
+/// service nor a file, does not use the file.
 ///
 /// # Errors
 /// The file cannot be read, lacks the service, or has an invalid option.
@@ -71,14 +77,20 @@ pub(crate) fn read_services(line: CheckCommand) -> anyhow::Result<Vec<CheckComma
     let path = line.file.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
     ensure!(
         line.file.is_some() || path.exists(),
-        "no program to check: name it after `--`, as in `milena check --feed orders=orders.jsonl -- python service.py`, or describe it in {DEFAULT_FILE}"
+        "no program to check: name it after `--`, as in `milena check --feed orders=orders.jsonl \
+         -- python service.py`, or describe it in {DEFAULT_FILE}"
     );
-    let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let text =
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let dir = path.parent().unwrap_or(Path::new(""));
     parse_services(&text, dir, &line).with_context(|| path.display().to_string())
 }
 
-fn parse_services(text: &str, dir: &Path, line: &CheckCommand) -> anyhow::Result<Vec<CheckCommand>> {
+fn parse_services(
+    text: &str,
+    dir: &Path,
+    line: &CheckCommand,
+) -> anyhow::Result<Vec<CheckCommand>> {
     const EXPECTED: &str = "the options of a service belong in a table such as [check.billing]";
 
     // The parser's own message would quote the line, which may have a password.
@@ -93,9 +105,12 @@ fn parse_services(text: &str, dir: &Path, line: &CheckCommand) -> anyhow::Result
     let Some(Value::Table(services)) = services else { bail!("no service: {EXPECTED}") };
     let mut checks = Vec::new();
     for (name, service) in &services {
-        let Value::Table(service) = service else { bail!("unknown key `check.{name}`: {EXPECTED}") };
+        let Value::Table(service) = service else {
+            bail!("unknown key `check.{name}`: {EXPECTED}")
+        };
         if line.service.as_ref().is_none_or(|wanted| wanted == name) {
-            let check = parse_service(service, dir, line).with_context(|| format!("[check.{name}]"))?;
+            let check =
+                parse_service(service, dir, line).with_context(|| format!("[check.{name}]"))?;
             checks.push(CheckCommand { service: Some(name.clone()), ..check });
         }
     }
@@ -104,7 +119,9 @@ fn parse_services(text: &str, dir: &Path, line: &CheckCommand) -> anyhow::Result
         _ if services.is_empty() => bail!("no service: {EXPECTED}"),
         Some(wanted) if checks.is_empty() => bail!("no service `{wanted}`: choose from {names}"),
         None if checks.len() > 1 && !line.args.command.is_empty() => {
-            bail!("the command after `--` can replace that of only one service: name one of {names}")
+            bail!(
+                "the command after `--` can replace that of only one service: name one of {names}"
+            )
         }
         _ => Ok(checks),
     }
@@ -137,15 +154,19 @@ fn parse_service(service: &Table, dir: &Path, line: &CheckCommand) -> anyhow::Re
     Ok(check)
 }
 
-/// An array repeats its option, and a table gives it pairs: `feed = { orders = "a.jsonl" }` is `--feed orders=a.jsonl`.
+/// An array repeats its option, and a table gives it pairs: `feed = { orders = "a.jsonl" }` is
+/// `--feed orders=a.jsonl`.
 fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<GivenOption>> {
     let parser = parser();
-    let Some(option) = parser.get_arguments().find(|option| option.get_long() == Some(key) && key != "file")
+    let Some(option) =
+        parser.get_arguments().find(|option| option.get_long() == Some(key) && key != "file")
     else {
         let error = parser.try_get_matches_from([format!("--{key}")]).err();
         let similar = error.as_ref().and_then(|error| error.get(ContextKind::SuggestedArg));
         match similar.map(ToString::to_string) {
-            Some(name) => bail!("unknown key `{key}`: did you mean `{}`?", name.trim_start_matches('-')),
+            Some(name) => {
+                bail!("unknown key `{key}`: did you mean `{}`?", name.trim_start_matches('-'))
+            }
             None => bail!("unknown key `{key}`: the keys are the options of `milena check --help`"),
         }
     };
@@ -157,8 +178,12 @@ fn parse_option(key: &str, value: &Value, dir: &Path) -> anyhow::Result<Vec<Give
         }
         _ if is_flag => bail!("`{key}` must be true or false"),
         Value::Table(table) if value_name(option).contains('=') => pairs(table, key)?,
-        Value::Array(values) => values.iter().map(|value| scalar(value, key)).collect::<Result<_, _>>()?,
-        Value::Boolean(_) | Value::Table(_) => bail!("`{key}` must be a string: {}", value_name(option)),
+        Value::Array(values) => {
+            values.iter().map(|value| scalar(value, key)).collect::<Result<_, _>>()?
+        }
+        Value::Boolean(_) | Value::Table(_) => {
+            bail!("`{key}` must be a string: {}", value_name(option))
+        }
         _ => vec![scalar(value, key)?],
     };
     let with_dir = |text: String| match (value_name(option), text.split_once('=')) {
@@ -197,7 +222,9 @@ fn scalar(value: &Value, key: &str) -> anyhow::Result<String> {
         Value::String(text) => text.clone(),
         Value::Integer(number) => number.to_string(),
         Value::Boolean(is_set) => is_set.to_string(),
-        _ => bail!("`{key}` has a value of the type {}: write a string in quotes", value.type_str()),
+        _ => {
+            bail!("`{key}` has a value of the type {}: write a string in quotes", value.type_str())
+        }
     })
 }
 
@@ -209,7 +236,8 @@ fn parser() -> Command {
     CheckCommand::augment_args(Command::new("check").no_binary_name(true).disable_help_flag(true))
 }
 
-/// Returns the parser's message without its usage. A value that the parser has refused is left out, because it may be a URL with a password.
+/// Returns the parser's message without its usage. A value that the parser has refused is left out,
+/// because it may be a URL with a password.
 fn explain(error: &clap::Error) -> anyhow::Error {
     if let (ErrorKind::ValueValidation, Some(option), Some(reason)) =
         (error.kind(), error.get(ContextKind::InvalidArg), std::error::Error::source(error))
@@ -247,19 +275,25 @@ mod tests {
 
     fn parse(text: &str, options: &str) -> anyhow::Result<Vec<CheckCommand>> {
         let matches = parser().try_get_matches_from(options.split_whitespace())?;
-        let line =
-            CheckCommand { given: given_options(&matches), ..CheckCommand::from_arg_matches(&matches)? };
+        let line = CheckCommand {
+            given: given_options(&matches),
+            ..CheckCommand::from_arg_matches(&matches)?
+        };
         parse_services(text, Path::new("tests"), &line)
     }
 
     #[test]
     fn check_35_keys_are_the_options_with_paths_relative_to_the_file() {
-        let [billing, shipping] = &parse(FILE, "").unwrap()[..] else { panic!("expected two services") };
-        let same = "--feed orders.eu=tests/orders.jsonl --set-env DATABASE_URL=postgres://{db}/billing --set-env DEBUG=0 \
-                    --skip outage --skip deploy --timeout 10s --jobs 2 --container --schema-registry 8081 --junit tests/check.xml";
+        let [billing, shipping] = &parse(FILE, "").unwrap()[..] else {
+            panic!("expected two services")
+        };
+        let same = "--feed orders.eu=tests/orders.jsonl --set-env \
+            DATABASE_URL=postgres://{db}/billing --set-env DEBUG=0 --skip outage --skip deploy \
+            --timeout 10s --jobs 2 --container --schema-registry 8081 --junit tests/check.xml";
         let matches = parser().try_get_matches_from(same.split_whitespace()).unwrap();
         let mut expected = CheckCommand::from_arg_matches(&matches).unwrap().args;
-        (expected.command, expected.is_shell_command) = (vec!["python service.py".to_owned()], true);
+        (expected.command, expected.is_shell_command) =
+            (vec!["python service.py".to_owned()], true);
         expected.working_dir = Some("tests".into());
         assert_eq!(
             format!("{:?}", billing.args),
@@ -271,7 +305,8 @@ mod tests {
 
     #[test]
     fn check_35_command_line_overrides_the_file() {
-        let options = "billing --set-env DEBUG=1 --skip rebalance -j 3 --quick --junit own.xml --id-field id -- ./other";
+        let options = "billing --set-env DEBUG=1 --skip rebalance -j 3 --quick --junit own.xml \
+            --id-field id -- ./other";
         let [CheckCommand { args, comparison, .. }] = &parse(FILE, options).unwrap()[..] else {
             panic!("expected one service")
         };

@@ -16,7 +16,8 @@ Faults stay active until you heal them, even if the broker is killed and restart
 prints its number, for `milena cluster end`.
 Programs can send the same commands, and more, to `milena broker --stdio`. See \"The control protocol\" in the book.";
 
-/// Inject faults into a running `milena broker --brokers N`, heal them, play scenarios, and show the report
+/// Inject faults into a running `milena broker --brokers N`, heal them, play scenarios, and show
+/// the report
 ///
 /// The command controls the cluster on the data directory (--data).
 #[derive(Debug, Args)]
@@ -24,10 +25,12 @@ Programs can send the same commands, and more, to `milena broker --stdio`. See \
 pub(crate) struct ClusterArgs {
     #[command(subcommand)]
     pub(crate) command: Command,
-    /// The maximum time for the command in milliseconds, or with a unit: 200ms, 2s [default: 30s; `play` has no limit]
+    /// The maximum time for the command in milliseconds, or with a unit: 200ms, 2s [default: 30s;
+    /// `play` has no limit]
     #[arg(long, global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) timeout: Option<u64>,
-    /// End the fault after this time, in milliseconds or with a unit such as 2s. A killed broker restarts, and a paused one resumes
+    /// End the fault after this time, in milliseconds or with a unit such as 2s. A killed broker
+    /// restarts, and a paused one resumes
     #[arg(long = "for", global = true, value_name = "TIME", value_parser = parse_millis)]
     pub(crate) duration: Option<u64>,
     /// Print JSON. `status` prints one object for each broker

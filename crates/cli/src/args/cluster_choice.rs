@@ -1,7 +1,8 @@
 //! Decides whether a command may fall back to the embedded broker (behaviour command_30).
 //!
-//! The embedded broker accepts everything, so a command that reaches it by mistake succeeds, and its records seem lost. The rule is that a
-//! user who has tried to name a cluster never gets another one. Any sign of such an attempt is an error, until `-b` settles the question.
+//! The embedded broker accepts everything, so a command that reaches it by mistake succeeds, and
+//! its records seem lost. The rule is that a user who has tried to name a cluster never gets
+//! another one. Any sign of such an attempt is an error, until `-b` settles the question.
 
 use std::env;
 
@@ -17,30 +18,34 @@ impl Global {
     /// Checks that the command will use the cluster that the user means.
     ///
     /// # Errors
-    /// The user has tried to name a cluster, but the command would use another one. The text says what to change.
+    /// The user has tried to name a cluster, but the command would use another one. The text says
+    /// what to change.
     pub(crate) fn check_cluster_choice(&self) -> Result<(), String> {
         if self.is_bootstrap_explicit {
             return Ok(());
         }
 
-        // The file overrides both the variable and --data, so neither of them may stand in for its brokers.
+        // The file overrides both the variable and --data, so neither of them may stand in for its
+        // brokers.
         if let Some(path) = &self.config_file {
             let file = path.display();
             match (self.settings.bootstrap.as_deref(), &self.settings.misspelt_bootstrap) {
                 (Some(list), _) if list.trim().is_empty() => {
                     return Err(format!(
-                        "bootstrap.servers in {file} is empty: list the brokers there, or add -b HOST:PORT"
+                        "bootstrap.servers in {file} is empty: list the brokers there, or add -b \
+                         HOST:PORT"
                     ));
                 }
                 (None, Some(entry)) => {
                     return Err(format!(
-                        "{file} has no bootstrap.servers: rename {entry} to bootstrap.servers, or add -b HOST:PORT"
+                        "{file} has no bootstrap.servers: rename {entry} to bootstrap.servers, or \
+                         add -b HOST:PORT"
                     ));
                 }
                 _ if self.settings.is_unintelligible() => {
                     return Err(format!(
-                        "{file} has no bootstrap.servers, and no other setting: it must be a properties file in UTF-8, \
-                         with lines such as bootstrap.servers=HOST:PORT"
+                        "{file} has no bootstrap.servers, and no other setting: it must be a \
+                         properties file in UTF-8, with lines such as bootstrap.servers=HOST:PORT"
                     ));
                 }
                 _ => {}
@@ -77,8 +82,8 @@ impl Global {
             }
         }
 
-        // A broker that the user has started can have TLS and logins, but one that the command starts has neither. An unknown
-        // setting is left to the client, whose error says more.
+        // A broker that the user has started can have TLS and logins, but one that the command
+        // starts has neither. An unknown setting is left to the client, whose error says more.
         let key = self
             .client_setting_keys
             .iter()
@@ -90,9 +95,11 @@ impl Global {
     }
 }
 
-/// Returns what to do instead, if a user has probably guessed the name of this environment variable in order to name a cluster.
+/// Returns what to do instead, if a user has probably guessed the name of this environment variable
+/// in order to name a cluster.
 ///
-/// Not every unknown variable counts, because Kubernetes sets `MILENA_PORT` and several others for a service called `milena`.
+/// Not every unknown variable counts, because Kubernetes sets `MILENA_PORT` and several others for
+/// a service called `milena`.
 fn advice_for_variable(name: &str, value: &str) -> Option<String> {
     let upper_case = name.to_ascii_uppercase();
     let rename = || format!("rename {name} to {VARIABLE}");

@@ -33,19 +33,23 @@ Format tokens, the same as in kcat:
 
 /// Consume records
 ///
-/// Prints the records of topics unchanged, in order within each partition. The command exits with code 0 when it reaches the limit of -c,
-/// -e or --until, on Ctrl-C, or when its output is closed. If the output stays blocked for 3 s after Ctrl-C, it exits with code 130, and
-/// uncommitted records are redelivered to the group.
+/// Prints the records of topics unchanged, in order within each partition. The command exits with
+/// code 0 when it reaches the limit of -c, -e or --until, on Ctrl-C, or when its output is closed.
+/// If the output stays blocked for 3 s after Ctrl-C, it exits with code 130, and uncommitted
+/// records are redelivered to the group.
 ///
-/// In a terminal, control characters and bytes that are not UTF-8 are shown as escapes. A pipe or a file gets each byte as it is.
+/// In a terminal, control characters and bytes that are not UTF-8 are shown as escapes. A pipe or a
+/// file gets each byte as it is.
 ///
-/// Without a group, every run starts at the position given by -o. In a group, the command shares the partitions with the other members and
-/// continues at the group's offsets. It commits only the records that it has printed, and nothing with enable.auto.commit=false. -v prints
-/// its assignments to standard error. In a group, use -c instead of a pipe to `head`, because records that `head` discards would be
-/// committed too.
+/// Without a group, every run starts at the position given by -o. In a group, the command shares
+/// the partitions with the other members and continues at the group's offsets. It commits only the
+/// records that it has printed, and nothing with enable.auto.commit=false. -v prints its
+/// assignments to standard error. In a group, use -c instead of a pipe to `head`, because records
+/// that `head` discards would be committed too.
 ///
-/// With a schema registry or a schema file, keys and values that have a schema are printed as JSON. A record that cannot be decoded is
-/// printed unchanged and reported, and the exit code is 1. While the registry is down, the command waits instead of skipping the record.
+/// With a schema registry or a schema file, keys and values that have a schema are printed as JSON.
+/// A record that cannot be decoded is printed unchanged and reported, and the exit code is 1. While
+/// the registry is down, the command waits instead of skipping the record.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ConsumeArgs {
@@ -55,27 +59,30 @@ pub(crate) struct ConsumeArgs {
     /// Same as TOPIC without -t
     #[arg(short, long, value_name = "TOPIC", num_args = 1.., value_delimiter = ',', conflicts_with = "topics")]
     topic: Vec<String>,
-    /// Subscribe to all topics whose whole name matches this regular expression, including topics created later. Requires a group
+    /// Subscribe to all topics whose whole name matches this regular expression, including topics
+    /// created later. Requires a group
     #[arg(long, alias = "include", value_name = "REGEX", conflicts_with_all = ["topics", "topic"])]
     pub(crate) pattern: Option<String>,
     /// Join this consumer group [default: group.id of -X or -F]. -g '' joins no group
     #[arg(short, long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
-    /// Join this share group: read the topics as a queue, and accept each printed record. A new share group starts at the end; -o beginning
-    /// changes its share.auto.offset.reset
+    /// Join this share group: read the topics as a queue, and accept each printed record. A new
+    /// share group starts at the end; -o beginning changes its share.auto.offset.reset
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "pattern", "partitions", "until"])]
     pub(crate) share_group: Option<String>,
-    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition (transaction markers count), or a time such
-    /// as @-1h, @MILLISECONDS or @2026-03-01T08:00 (UTC unless you add a UTC offset). In a group, this applies only to partitions without a
-    /// committed offset, and an offset that is out of range falls back to the default [default: beginning; in a group auto.offset.reset, if
-    /// it is set]
+    /// Where to start: beginning, end, an offset, -N for the last N offsets of each partition
+    /// (transaction markers count), or a time such as @-1h, @MILLISECONDS or @2026-03-01T08:00 (UTC
+    /// unless you add a UTC offset). In a group, this applies only to partitions without a
+    /// committed offset, and an offset that is out of range falls back to the default [default:
+    /// beginning; in a group auto.offset.reset, if it is set]
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     #[arg(default_value_if("from_beginning", "true", "beginning"))]
     pub(crate) offset: Option<StartAt>,
     /// Same as -o beginning
     #[arg(long, conflicts_with = "offset")]
     from_beginning: bool,
-    /// Like -e, but stop each partition before this offset, or before its first record at or after this time. Accepts the same values as -o
+    /// Like -e, but stop each partition before this offset, or before its first record at or after
+    /// this time. Accepts the same values as -o
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, value_parser = start)]
     pub(crate) until: Option<StartAt>,
     /// Read only these partitions
@@ -84,13 +91,15 @@ pub(crate) struct ConsumeArgs {
     /// Exit after this many records
     #[arg(short, long, alias = "max-messages", value_name = "N")]
     pub(crate) count: Option<u64>,
-    /// Exit after the last record that existed when the command started. In a group, exit at the end of the assigned partitions
+    /// Exit after the last record that existed when the command started. In a group, exit at the
+    /// end of the assigned partitions
     #[arg(short, long)]
     exit_at_end: bool,
     /// How to print a record [default: the value and a newline]
     #[arg(short, long, value_name = "FORMAT", conflicts_with = "json")]
     pub(crate) format: Option<String>,
-    /// Print null keys and values as TEXT. Without this option they are printed as nothing, like empty ones. -Z without TEXT prints NULL
+    /// Print null keys and values as TEXT. Without this option they are printed as nothing, like
+    /// empty ones. -Z without TEXT prints NULL
     #[arg(
         short = 'Z',
         long = "null",
@@ -101,17 +110,18 @@ pub(crate) struct ConsumeArgs {
         conflicts_with = "json"
     )]
     null: Option<String>,
-    /// Print one JSON object per line, with topic, partition, offset, tstype, ts, headers, key and payload. A key or payload that is not
-    /// UTF-8 is encoded as base64, and "key_encoding" or "payload_encoding" says so. If it has a schema, it is decoded to JSON and has the
-    /// encoding "json"
+    /// Print one JSON object per line, with topic, partition, offset, tstype, ts, headers, key and
+    /// payload. A key or payload that is not UTF-8 is encoded as base64, and "key_encoding" or
+    /// "payload_encoding" says so. If it has a schema, it is decoded to JSON and has the encoding
+    /// "json"
     #[arg(short = 'J', long)]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) properties: Properties,
     #[command(flatten)]
     pub(crate) schemas: RecordSchemas,
-    /// How long to wait for a registry that is down, before the command fails [default: 60s; in a share group 24h, because each restart
-    /// uses up a delivery attempt]
+    /// How long to wait for a registry that is down, before the command fails [default: 60s; in a
+    /// share group 24h, because each restart uses up a delivery attempt]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Schemas")]
     pub(crate) registry_wait: Option<i64>,
 }
@@ -140,7 +150,9 @@ impl ConsumeArgs {
 
 fn start(text: &str) -> Result<StartAt, String> {
     let expected = || {
-        "expected beginning, end, an offset such as 42, -N, @MILLISECONDS, or a time such as @-1h or @2026-03-01T08:00".to_owned()
+        "expected beginning, end, an offset such as 42, -N, @MILLISECONDS, or a time such as @-1h \
+         or @2026-03-01T08:00"
+            .to_owned()
     };
     let number = |digits: &str| {
         let plain = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
@@ -188,13 +200,27 @@ mod tests {
         assert_eq!(parse(&[]).unwrap().offset, None);
         assert_eq!(parse(&["--from-beginning"]).unwrap().offset, Some(StartAt::Beginning));
         assert_eq!(start("end"), Some(StartAt::End));
-        assert_eq!((start("earliest"), start("latest")), (Some(StartAt::Beginning), Some(StartAt::End)));
+        assert_eq!(
+            (start("earliest"), start("latest")),
+            (Some(StartAt::Beginning), Some(StartAt::End))
+        );
         assert_eq!(start("42"), Some(StartAt::Offset(42)));
         assert_eq!(start("-10"), Some(StartAt::Tail(10)));
         assert_eq!(start("@1517363399650"), Some(StartAt::Timestamp(1_517_363_399_650)));
         assert_eq!(start("@1970-01-02T01:00+01:00"), Some(StartAt::Timestamp(86_400_000)));
-        for bad in ["", "-", "@", "@1969-01-01", "x", "+1", "--1", "-@1", "1.5", "99999999999999999999", "é"]
-        {
+        for bad in [
+            "",
+            "-",
+            "@",
+            "@1969-01-01",
+            "x",
+            "+1",
+            "--1",
+            "-@1",
+            "1.5",
+            "99999999999999999999",
+            "é",
+        ] {
             assert_eq!(start(bad), None, "{bad}");
         }
     }

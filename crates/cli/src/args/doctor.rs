@@ -11,10 +11,12 @@ command line or setting.";
 
 /// Find out what is wrong with a cluster, as a client on this machine sees it
 ///
-/// Connects to each bootstrap address and each advertised address, step by step. Compares the metadata of all brokers, and checks the
-/// partitions, coordinators and certificates. Pass the settings of your producer or consumer with -F or -X, including group.id and
-/// transactional.id, to check them against the cluster. Each finding explains the effect on clients and what to change. The command changes
-/// nothing, needs only the permissions of an ordinary client, and takes at most 10 s.
+/// Connects to each bootstrap address and each advertised address, step by step. Compares the
+/// metadata of all brokers, and checks the partitions, coordinators and certificates. Pass the
+/// settings of your producer or consumer with -F or -X, including group.id and transactional.id, to
+/// check them against the cluster. Each finding explains the effect on clients and what to change.
+/// The command changes nothing, needs only the permissions of an ordinary client, and takes at most
+/// 10 s.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct DoctorArgs {

@@ -25,7 +25,8 @@ pub(crate) enum GroupsCommand {
     List(ViewArgs),
     /// Show the members of groups, and the committed offset, lag and owner of each partition
     Describe(DescribeGroupsArgs),
-    /// Reset the offsets of a group that has no active members. An offset that is out of range becomes the start or end of the log
+    /// Reset the offsets of a group that has no active members. An offset that is out of range
+    /// becomes the start or end of the log
     Reset(ResetArgs),
     /// Delete groups without members, or with -t only some of their offsets. This cannot be undone
     Delete(DeleteGroupsArgs),
@@ -68,7 +69,12 @@ pub(crate) struct ResetArgs {
     #[command(flatten)]
     pub(crate) names: GroupNames,
     /// A topic, or some of its partitions. May be repeated
-    #[arg(short, long = "topic", value_name = "TOPIC[:N,…]", required_unless_present = "all_topics")]
+    #[arg(
+        short,
+        long = "topic",
+        value_name = "TOPIC[:N,…]",
+        required_unless_present = "all_topics"
+    )]
     pub(crate) topics: Vec<TopicSelector>,
     /// All topics in which the group has committed an offset
     #[arg(long, conflicts_with = "topics")]
@@ -106,7 +112,8 @@ pub(crate) struct ResetOptions {
     /// Reset to this offset
     #[arg(long, value_name = "OFFSET")]
     to_offset: Option<i64>,
-    /// Reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless you add a UTC offset
+    /// Reset to the first record at or after this time: YYYY-MM-DDTHH:mm:SS.sss, in UTC unless you
+    /// add a UTC offset
     #[arg(long, value_name = "TIME", value_parser = datetime)]
     to_datetime: Option<i64>,
     /// Reset to the first record that is at most this old: PnDTnHnMnS, or for example 90m
@@ -145,8 +152,9 @@ impl GroupNames {
 
 impl ResetOptions {
     pub(crate) fn target(&self) -> ResetTarget {
-        let time =
-            self.to_datetime.or(self.by_duration.map(|millis| Timestamp::now().as_millisecond() - millis));
+        let time = self
+            .to_datetime
+            .or(self.by_duration.map(|millis| Timestamp::now().as_millisecond() - millis));
         let offset = self.to_offset.unwrap_or(if self.to_latest { i64::MAX } else { 0 });
         time.map(ResetTarget::Timestamp)
             .or(self.shift_by.map(ResetTarget::Shift))
@@ -158,8 +166,10 @@ impl FromStr for TopicSelector {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (topic, ids) = text.split_once(':').map_or((text, None), |(topic, ids)| (topic, Some(ids)));
-        let partitions = ids.map(|ids| ids.split(',').map(str::parse).collect::<Result<_, _>>()).transpose();
+        let (topic, ids) =
+            text.split_once(':').map_or((text, None), |(topic, ids)| (topic, Some(ids)));
+        let partitions =
+            ids.map(|ids| ids.split(',').map(str::parse).collect::<Result<_, _>>()).transpose();
         Ok(Self {
             topic: topic.to_owned(),
             partitions: partitions.map_err(|_| "expected TOPIC, or TOPIC:0,1")?,
@@ -170,12 +180,14 @@ impl FromStr for TopicSelector {
 /// Returns milliseconds since 1970.
 pub(super) fn datetime(text: &str) -> Result<i64, &'static str> {
     let time = text.parse().or_else(|_| TimeZone::UTC.to_timestamp(text.parse::<DateTime>()?));
-    time.map(Timestamp::as_millisecond).map_err(|_| "expected a time such as 2026-03-01T08:00:00.000")
+    time.map(Timestamp::as_millisecond)
+        .map_err(|_| "expected a time such as 2026-03-01T08:00:00.000")
 }
 
 /// Returns milliseconds.
 pub(super) fn duration(text: &str) -> Result<i64, &'static str> {
-    let length = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
+    let length =
+        text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let millis = length.ok().and_then(|length| i64::try_from(length.as_millis()).ok());
     millis.filter(|millis| *millis >= 0).ok_or("expected a duration such as P1DT2H30M or 90m")
 }
@@ -189,18 +201,26 @@ mod tests {
 
     #[test]
     fn times_and_durations_have_kafkas_formats() {
-        for text in
-            ["1970-01-02T00:00:00.000", "1970-01-02T00:00:00Z", "1970-01-02T01:00:00+01:00", "1970-01-02"]
-        {
+        for text in [
+            "1970-01-02T00:00:00.000",
+            "1970-01-02T00:00:00Z",
+            "1970-01-02T01:00:00+01:00",
+            "1970-01-02",
+        ] {
             assert_eq!(datetime(text), Ok(86_400_000), "{text}");
         }
         assert_eq!(["P1DT1S", "90m"].map(duration), [Ok(86_401_000), Ok(5_400_000)]);
-        assert!(datetime("1970-02-30").is_err() && duration("P1M").is_err() && duration("-PT1S").is_err());
+        assert!(
+            datetime("1970-02-30").is_err()
+                && duration("P1M").is_err()
+                && duration("-PT1S").is_err()
+        );
     }
 
     #[test]
     fn changes_need_a_group_a_scope_and_one_target() {
-        let is_valid = |line: &str| Cli::try_parse_from(format!("milena groups {line}").split(' ')).is_ok();
+        let is_valid =
+            |line: &str| Cli::try_parse_from(format!("milena groups {line}").split(' ')).is_ok();
         assert!(is_valid("reset -g g -t t:0,1 --shift-by -1"));
         for line in [
             "delete",

@@ -1,6 +1,7 @@
 //! Fits the examples of the help into a narrow terminal.
 //!
-//! clap wraps each line by itself. That would mix the two columns of a table, and break a command so that it cannot be pasted.
+//! clap wraps each line by itself. That would mix the two columns of a table, and break a command
+//! so that it cannot be pasted.
 
 use clap::Command;
 
@@ -13,13 +14,16 @@ const EXPLANATION_INDENT: &str = "        ";
 /// Lays out the text after the options, for this command and all its subcommands.
 pub(super) fn fit_examples(command: Command) -> Command {
     let command = match command.get_after_help().map(ToString::to_string) {
-        Some(text) => command.after_help(text.split("\n\n").map(block).collect::<Vec<_>>().join("\n\n")),
+        Some(text) => {
+            command.after_help(text.split("\n\n").map(block).collect::<Vec<_>>().join("\n\n"))
+        }
         None => command,
     };
     command.mut_subcommands(fit_examples)
 }
 
-/// Joins the lines of a paragraph, for clap to wrap. In a table that is too wide, moves each explanation below its row.
+/// Joins the lines of a paragraph, for clap to wrap. In a table that is too wide, moves each
+/// explanation below its row.
 fn block(text: &str) -> String {
     if !text.lines().any(|line| line.starts_with(ROW_INDENT)) {
         return text.replace('\n', " ");
@@ -35,8 +39,10 @@ fn block(text: &str) -> String {
         };
         let (example, explanation) = row.split_once("  ").unwrap_or((row, ""));
         lines.extend((!example.is_empty()).then(|| with_continuations(example)));
-        lines
-            .extend((!explanation.is_empty()).then(|| format!("{EXPLANATION_INDENT}{}", explanation.trim())));
+        lines.extend(
+            (!explanation.is_empty())
+                .then(|| format!("{EXPLANATION_INDENT}{}", explanation.trim())),
+        );
     }
     lines.join("\n")
 }
@@ -94,7 +100,9 @@ mod tests {
         let long = "x".repeat(66);
         assert_eq!(
             block(&format!("Examples:\n  a b   first\n  {long} -f 'c d e f g'   second")),
-            format!("Examples:\n  a b\n        first\n  {long} -f \\\n    'c d e f g'\n        second")
+            format!(
+                "Examples:\n  a b\n        first\n  {long} -f \\\n    'c d e f g'\n        second"
+            )
         );
         assert_eq!(block("Tokens:\n  %a   first"), "Tokens:\n  %a   first");
         assert_eq!(block("one\nparagraph"), "one paragraph");

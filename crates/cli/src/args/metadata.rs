@@ -10,9 +10,10 @@ Examples:
 
 /// Show the cluster's metadata as a client sees it
 ///
-/// Shows brokers, leaders, leader epochs and in-sync replicas, and the version and age of the metadata. The version increases with each
-/// successful refresh. With --watch the command refreshes the metadata every second until Ctrl-C. It prints each refresh with its reason
-/// and duration, and the metadata whenever it has changed.
+/// Shows brokers, leaders, leader epochs and in-sync replicas, and the version and age of the
+/// metadata. The version increases with each successful refresh. With --watch the command refreshes
+/// the metadata every second until Ctrl-C. It prints each refresh with its reason and duration, and
+/// the metadata whenever it has changed.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct MetadataArgs {

@@ -1,7 +1,9 @@
-//! Keeps a secret that is in the wrong place on the command line out of errors (behaviour settings_11).
+//! Keeps a secret that is in the wrong place on the command line out of errors (behaviour
+//! settings_11).
 //!
-//! Errors end up in the logs of CI systems. One stray space turns `-X sasl.password=SECRET` into two arguments, and the parser would repeat
-//! the second one. So it may repeat only words that have the form of an option or a command.
+//! Errors end up in the logs of CI systems. One stray space turns `-X sasl.password=SECRET` into
+//! two arguments, and the parser would repeat the second one. So it may repeat only words that have
+//! the form of an option or a command.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
@@ -10,7 +12,8 @@ const HIDDEN: &str = "[hidden]";
 const SECRET_SUFFIXES: [&str; 7] =
     ["password", "passphrase", "secret", "token", ".key", ".user.info", ".jaas.config"];
 
-/// Refuses `sasl.password= SECRET`. A command with operands would take the secret for a topic or a file, and then print or even create it.
+/// Refuses `sasl.password= SECRET`. A command with operands would take the secret for a topic or a
+/// file, and then print or even create it.
 pub(super) fn refuse_detached_secret(words: &[String]) -> Result<(), clap::Error> {
     let own_words = words.split(|word| word == "--").next().unwrap_or_default();
 
@@ -20,8 +23,8 @@ pub(super) fn refuse_detached_secret(words: &[String]) -> Result<(), clap::Error
         });
         if lacks_secret && !pair[1].starts_with('-') {
             let message = format!(
-                "argument {position} is a secret setting without a value: remove the space after `=`. If the value is meant to \
-                 be empty, put the setting last\n"
+                "argument {position} is a secret setting without a value: remove the space after \
+                 `=`. If the value is meant to be empty, put the setting last\n"
             );
             return Err(clap::Error::raw(ErrorKind::InvalidValue, message));
         }
@@ -29,7 +32,8 @@ pub(super) fn refuse_detached_secret(words: &[String]) -> Result<(), clap::Error
     Ok(())
 }
 
-/// Removes the words that may be secrets from an error of the parser. `words` is the whole command line, with the name of the program.
+/// Removes the words that may be secrets from an error of the parser. `words` is the whole command
+/// line, with the name of the program.
 pub(super) fn hide_secrets(mut error: clap::Error, words: &[String]) -> clap::Error {
     let context = match error.kind() {
         ErrorKind::UnknownArgument => ContextKind::InvalidArg,
@@ -51,8 +55,9 @@ pub(super) fn hide_secrets(mut error: clap::Error, words: &[String]) -> clap::Er
         ErrorKind::UnknownArgument => text.starts_with('-') && (text.len() == 2 || is_name(&text)),
         ErrorKind::InvalidSubcommand => is_name(&text),
         ErrorKind::ValueValidation => {
-            let takes_pairs =
-                error.get(ContextKind::InvalidArg).is_some_and(|option| option.to_string().contains('='));
+            let takes_pairs = error
+                .get(ContextKind::InvalidArg)
+                .is_some_and(|option| option.to_string().contains('='));
             !takes_pairs && !text.contains("://")
         }
         _ => false,
@@ -65,7 +70,8 @@ pub(super) fn hide_secrets(mut error: clap::Error, words: &[String]) -> clap::Er
     // The parser's own tips repeat the word too.
     error.remove(ContextKind::Suggested);
     if let Some(position) = position {
-        let tip = format!("that is argument {position}, which is hidden because it may be a secret");
+        let tip =
+            format!("that is argument {position}, which is hidden because it may be a secret");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error

@@ -67,8 +67,9 @@ were produced.";
 
 /// Apache Kafka's producer, consumer and broker in one command.
 ///
-/// Without a bootstrap list (-b) every command uses an embedded broker with its own data directory (--data). If a broker already runs
-/// there, the command uses it. Otherwise it starts a broker, which runs until the command exits.
+/// Without a bootstrap list (-b) every command uses an embedded broker with its own data directory
+/// (--data). If a broker already runs there, the command uses it. Otherwise it starts a broker,
+/// which runs until the command exits.
 #[derive(Debug, Parser)]
 #[command(name = "milena", version, after_help = EXAMPLES, max_term_width = 120)]
 pub(crate) struct Cli {
@@ -81,7 +82,8 @@ pub(crate) struct Cli {
 impl Cli {
     /// Parses the command line. Ends the process after printing help or an error.
     pub(crate) fn from_command_line() -> Self {
-        let words = Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
+        let words =
+            Vec::from_iter(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
         let explain = |error| {
             let error = tips::add_tip(misplaced_secrets::hide_secrets(error, &words));
             tips::add_tip_for_check(error, Self::command(), &words)
@@ -99,7 +101,9 @@ impl Cli {
     /// The command does not support one of the options.
     fn from_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut cli = Self::from_arg_matches(matches)?;
-        if let (Command::Check(check), Some((_, matches))) = (&mut cli.command, matches.subcommand()) {
+        if let (Command::Check(check), Some((_, matches))) =
+            (&mut cli.command, matches.subcommand())
+        {
             check.given = check_file::given_options(matches);
         }
         cli.global.client_setting_keys = setting_keys(matches);
@@ -116,15 +120,18 @@ impl Cli {
             cli.global.bootstrap = None;
         }
         if is_said && cli.global.bootstrap().is_none() && !is_data_explicit {
-            let message =
-                "-b is empty: specify the brokers, or the directory of the embedded broker with --data\n";
+            let message = "-b is empty: specify the brokers, or the directory of the embedded \
+                broker with --data\n";
             return Err(Self::command().error(ErrorKind::InvalidValue, message));
         }
         if is_data_explicit && matches!(cli.command, Command::Ui(UiArgs { brokers: Some(_), .. })) {
-            let message = "`milena ui --brokers` starts brokers in memory: omit --data, or run `milena broker --brokers N` there\n";
+            let message = "`milena ui --brokers` starts brokers in memory: omit --data, or run \
+                `milena broker --brokers N` there\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
-        if is_data_explicit && matches!(cli.command, Command::Broker(BrokerArgs { memory: true, .. })) {
+        if is_data_explicit
+            && matches!(cli.command, Command::Broker(BrokerArgs { memory: true, .. }))
+        {
             let message = "`milena broker --memory` uses no directory: omit --data\n";
             return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
         }
@@ -139,9 +146,13 @@ impl Cli {
         }
         let own = match cli.command {
             Command::Broker(_) => "`milena broker` starts brokers on a data directory (--data)",
-            Command::Cluster(_) => "`milena cluster` controls the cluster on a data directory (--data)",
+            Command::Cluster(_) => {
+                "`milena cluster` controls the cluster on a data directory (--data)"
+            }
             Command::Check(_) => "`milena check` starts brokers in memory",
-            Command::Ui(UiArgs { brokers: Some(_), .. }) => "`milena ui --brokers` starts brokers in memory",
+            Command::Ui(UiArgs { brokers: Some(_), .. }) => {
+                "`milena ui --brokers` starts brokers in memory"
+            }
             _ => return Ok(cli),
         };
         if is_said && cli.global.bootstrap().is_some() {
@@ -177,12 +188,14 @@ pub(crate) struct Global {
         value_parser = StringValueParser::new().map(|list| bootstrap::with_default_port(&list))
     )]
     bootstrap: Option<String>,
-    /// Whether `bootstrap` is from the command line. Only then does it override bootstrap.servers of the file.
+    /// Whether `bootstrap` is from the command line. Only then does it override bootstrap.servers
+    /// of the file.
     #[arg(skip)]
     is_bootstrap_explicit: bool,
-    /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X override it. Settings that belong to
-    /// another kind of client are ignored. A file without bootstrap.servers needs -b, or --data for the embedded broker.
-    /// A value can refer to a secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
+    /// The properties file of a Java client, with brokers, TLS, login and other settings. -b and -X
+    /// override it. Settings that belong to another kind of client are ignored. A file without
+    /// bootstrap.servers needs -b, or --data for the embedded broker. A value can refer to a
+    /// secret: ${env:NAME}, ${file:PATH} or ${file:PATH:KEY}
     #[arg(short = 'F', long, alias = "command-config", global = true, value_name = "FILE")]
     pub(crate) config_file: Option<PathBuf>,
     /// The content of `config_file`.
@@ -191,7 +204,8 @@ pub(crate) struct Global {
     /// The keys of `-X`.
     #[arg(skip)]
     client_setting_keys: Vec<String>,
-    /// The data directory of the embedded broker. It is not used if -b or -F specifies the brokers. The option overrides MILENA_BOOTSTRAP
+    /// The data directory of the embedded broker. It is not used if -b or -F specifies the brokers.
+    /// The option overrides MILENA_BOOTSTRAP
     #[arg(long, global = true, env = "MILENA_DATA", default_value = data_dir::DEFAULT, value_name = "DIR")]
     pub(crate) data: PathBuf,
     /// Whether `data` is from the command line. Only then does it override log.dirs of a broker.
@@ -214,7 +228,8 @@ impl Global {
         (self.bootstrap, self.is_bootstrap_explicit) = (Some(list), true);
     }
 
-    /// Reads the file of `-F`. Without it, a command for the secured cluster of the data directory logs in as its administrator.
+    /// Reads the file of `-F`. Without it, a command for the secured cluster of the data directory
+    /// logs in as its administrator.
     ///
     /// # Errors
     /// Like [`SettingsFile::read`].
@@ -269,11 +284,13 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    /// Whether the command connects to the cluster of `-b`, and to the embedded broker without that option.
+    /// Whether the command connects to the cluster of `-b`, and to the embedded broker without that
+    /// option.
     pub(crate) fn falls_back_to_embedded_broker(&self) -> bool {
         match self {
             Self::Ui(args) => args.brokers.is_none(),
-            // It needs only a registry, and `RegistrySettings` decides whether that may be the embedded one.
+            // It needs only a registry, and `RegistrySettings` decides whether that may be the
+            // embedded one.
             Self::Schemas(_) => false,
             Self::Broker(_)
             | Self::Cluster(_)
@@ -305,7 +322,9 @@ mod tests {
             let cli = Cli::try_parse_from(line.split(' ')).unwrap();
             assert_eq!(cli.global.bootstrap(), Some("a:1"), "{line}");
         }
-        for line in ["milena -b a:1 cluster status", "milena cluster status -b a:1", "milena broker -b a:1"] {
+        for line in
+            ["milena -b a:1 cluster status", "milena cluster status -b a:1", "milena broker -b a:1"]
+        {
             let matches = Cli::command().try_get_matches_from(line.split(' ')).unwrap();
             let refused = Cli::from_matches(&matches).unwrap_err().to_string();
             assert!(refused.contains("omit -b"), "{line}: {refused}");

@@ -26,24 +26,29 @@ Examples:
 
 /// Produce lines as records
 ///
-/// Each line becomes one record. This includes empty lines (an empty value, or null with -Z) and a last line without a newline. Only the
-/// newline is removed: if lines end with CRLF, the CR stays in the record.
+/// Each line becomes one record. This includes empty lines (an empty value, or null with -Z) and a
+/// last line without a newline. Only the newline is removed: if lines end with CRLF, the CR stays
+/// in the record.
 ///
-/// At the end the command prints the partitions of the records, and the time from sending a record to its acknowledgement. Failed records
-/// are counted, with one line for each different error, and the exit code is 1. Ctrl-C stops reading, waits up to 10 s for records in
-/// flight, and prints the totals (exit code 130). A second Ctrl-C ends the command immediately. SIGTERM and SIGHUP have the same effect.
+/// At the end the command prints the partitions of the records, and the time from sending a record
+/// to its acknowledgement. Failed records are counted, with one line for each different error, and
+/// the exit code is 1. Ctrl-C stops reading, waits up to 10 s for records in flight, and prints the
+/// totals (exit code 130). A second Ctrl-C ends the command immediately. SIGTERM and SIGHUP have
+/// the same effect.
 ///
-/// A signal can also end the program that writes into the pipe. The command then discards an incomplete last line, and aborts the open
-/// transaction. But if only that program fails, the command sees a normal end of input. If you need all lines or none, write them to a file
-/// first.
+/// A signal can also end the program that writes into the pipe. The command then discards an
+/// incomplete last line, and aborts the open transaction. But if only that program fails, the
+/// command sees a normal end of input. If you need all lines or none, write them to a file first.
 ///
-/// With a schema registry or a schema file, each value is JSON, and is written with its schema. A line that does not match the schema stops
-/// the command with an error that names the line and the field. If you give both a registry and a file, the file is registered first,
-/// unless auto.register.schemas=false.
+/// With a schema registry or a schema file, each value is JSON, and is written with its schema. A
+/// line that does not match the schema stops the command with an error that names the line and the
+/// field. If you give both a registry and a file, the file is registered first, unless
+/// auto.register.schemas=false.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, override_usage = USAGE)]
 pub(crate) struct ProduceArgs {
-    /// The topic. It is created if the cluster creates topics automatically, like the embedded broker
+    /// The topic. It is created if the cluster creates topics automatically, like the embedded
+    /// broker
     // With -t, this is the file.
     #[arg(value_name = "TOPIC", required_unless_present = "topic")]
     first_operand: Option<PathBuf>,
@@ -53,16 +58,18 @@ pub(crate) struct ProduceArgs {
     /// Same as TOPIC without -t
     #[arg(short, long, value_name = "TOPIC")]
     topic: Option<String>,
-    /// Split each line into key and value at the first SEP. Escapes such as \t and \xNN are supported. A line without SEP becomes a value
-    /// without a key
+    /// Split each line into key and value at the first SEP. Escapes such as \t and \xNN are
+    /// supported. A line without SEP becomes a value without a key
     #[arg(short = 'K', long, value_name = "SEP", value_parser = separator, conflicts_with = "json_key")]
     key_separator: Option<Separator>,
-    /// Treat each line as a JSON object, and use this top-level field as the key. A string is used without its quotes, a number or boolean
-    /// as written, and null means no key. A line without the field ends the command with an error that names the line. Earlier lines are
-    /// still produced
+    /// Treat each line as a JSON object, and use this top-level field as the key. A string is used
+    /// without its quotes, a number or boolean as written, and null means no key. A line without
+    /// the field ends the command with an error that names the line. Earlier lines are still
+    /// produced
     #[arg(long, value_name = "FIELD")]
     json_key: Option<String>,
-    /// Send null instead of an empty key or value, like kcat. With =TEXT: send null instead of TEXT, and keep empty ones
+    /// Send null instead of an empty key or value, like kcat. With =TEXT: send null instead of
+    /// TEXT, and keep empty ones
     #[arg(
         short = 'Z',
         long,
@@ -72,31 +79,34 @@ pub(crate) struct ProduceArgs {
         require_equals = true
     )]
     null: Option<String>,
-    /// Lines are complete records, as printed by `milena consume --json` and `kcat -J`. Key, payload, headers, timestamp and partition are
-    /// kept. A record without a timestamp (`ts` -1) gets the current time. A record with a header key that is not UTF-8 fails. Note that
-    /// the topic's retention uses the timestamps of the records
+    /// Lines are complete records, as printed by `milena consume --json` and `kcat -J`. Key,
+    /// payload, headers, timestamp and partition are kept. A record without a timestamp (`ts` -1)
+    /// gets the current time. A record with a header key that is not UTF-8 fails. Note that the
+    /// topic's retention uses the timestamps of the records
     #[arg(short = 'J', long, conflicts_with_all = ["key_separator", "json_key", "null"])]
     json: bool,
-    /// Add a header to every record, after its own headers. May be repeated; order and duplicates are kept. Without `=` the header value is
-    /// null
+    /// Add a header to every record, after its own headers. May be repeated; order and duplicates
+    /// are kept. Without `=` the header value is null
     #[arg(short = 'H', long = "header", value_name = "KEY=VALUE")]
     pub(crate) headers: Vec<HeaderArg>,
     /// Compress batches (same as -X compression.type=CODEC)
     #[arg(short = 'z', long, value_name = "CODEC")]
     compression: Option<Codec>,
-    /// Send all records to this partition. By default the key selects the partition, and records without a key are spread according to the
-    /// brokers' load. Use `any` with --json to ignore the partitions in the input
+    /// Send all records to this partition. By default the key selects the partition, and records
+    /// without a key are spread according to the brokers' load. Use `any` with --json to ignore the
+    /// partitions in the input
     #[arg(short, long, value_name = "N")]
     pub(crate) partition: Option<PartitionArg>,
     /// The maximum number of records per second, evenly distributed
     #[arg(long, value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
-    /// Send the input in one transaction: consumers with isolation.level=read_committed get all records or none. An error or Ctrl-C aborts
-    /// it. A transaction must end within transaction.timeout.ms (60 s). A running producer with the same id is fenced
+    /// Send the input in one transaction: consumers with isolation.level=read_committed get all
+    /// records or none. An error or Ctrl-C aborts it. A transaction must end within
+    /// transaction.timeout.ms (60 s). A running producer with the same id is fenced
     #[arg(long, value_name = "ID")]
     transactional_id: Option<String>,
-    /// Commit a transaction after every N records, and at the end of the input. If the input is slow, commit earlier: after half of
-    /// transaction.timeout.ms
+    /// Commit a transaction after every N records, and at the end of the input. If the input is
+    /// slow, commit earlier: after half of transaction.timeout.ms
     #[arg(long, value_name = "N", requires = "transactional_id", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) transaction_size: Option<u64>,
     #[command(flatten)]
@@ -136,7 +146,10 @@ struct Separator(Vec<u8>);
 
 impl ProduceArgs {
     pub(crate) fn topic(&self) -> &str {
-        self.topic.as_deref().or_else(|| self.first_operand.as_deref()?.to_str()).unwrap_or_default()
+        self.topic
+            .as_deref()
+            .or_else(|| self.first_operand.as_deref()?.to_str())
+            .unwrap_or_default()
     }
 
     pub(crate) fn file(&self) -> &Path {
@@ -144,15 +157,18 @@ impl ProduceArgs {
         file.as_deref().unwrap_or(Path::new("-"))
     }
 
-    /// Refuses `milena produce FILE`, which would wait for input and create a topic with the name of the file. Also explains
-    /// `milena produce FILE TOPIC`.
+    /// Refuses `milena produce FILE`, which would wait for input and create a topic with the name
+    /// of the file. Also explains `milena produce FILE TOPIC`.
     pub(crate) fn check_topic(&self) -> Result<(), String> {
         let topic = self.topic();
-        let has_input_file =
-            self.second_operand.as_deref().is_some_and(|file| file.exists() || file == Path::new("-"));
+        let has_input_file = self
+            .second_operand
+            .as_deref()
+            .is_some_and(|file| file.exists() || file == Path::new("-"));
         if self.topic.is_none() && !has_input_file && (topic == "-" || Path::new(topic).is_file()) {
             return Err(format!(
-                "`{topic}` is a file: put the topic before it, or write `-t {topic}` if the topic has this name"
+                "`{topic}` is a file: put the topic before it, or write `-t {topic}` if the topic \
+                 has this name"
             ));
         }
         Ok(())
@@ -175,7 +191,11 @@ impl ProduceArgs {
         let codec = self.compression.and_then(|codec| codec.to_possible_value());
         let compression = codec.map(|codec| Property::new("compression.type", codec.get_name()));
         let id = self.transactional_id.as_deref().map(|id| Property::new("transactional.id", id));
-        compression.into_iter().chain(id).chain(self.properties.properties.iter().cloned()).collect()
+        compression
+            .into_iter()
+            .chain(id)
+            .chain(self.properties.properties.iter().cloned())
+            .collect()
     }
 }
 
@@ -183,7 +203,8 @@ impl FromStr for HeaderArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (key, value) = text.split_once('=').map_or((text, None), |(key, value)| (key, Some(value)));
+        let (key, value) =
+            text.split_once('=').map_or((text, None), |(key, value)| (key, Some(value)));
         if key.is_empty() {
             return Err("expected KEY=VALUE".to_owned());
         }
@@ -245,7 +266,8 @@ mod tests {
 
     #[test]
     fn separators_are_unescaped() {
-        let separated = |by: &[u8]| LineFormat::Text { key: KeyRule::Separator(by.to_vec()), null: None };
+        let separated =
+            |by: &[u8]| LineFormat::Text { key: KeyRule::Separator(by.to_vec()), null: None };
         assert_eq!(parse(&["-K", r"\t"]).unwrap().line_format(), separated(b"\t"));
         assert_eq!(parse(&["-K", "::", "f"]).unwrap().line_format(), separated(b"::"));
         for bad in ["", r"\n", r"\x"] {
@@ -268,7 +290,8 @@ mod tests {
     #[test]
     fn headers_keep_their_order_and_their_equal_signs() {
         let args = parse(&["-H", "a=1", "-H", "b", "-H", "a=x=y", "-H", "c="]).unwrap();
-        let headers: Vec<_> = args.headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
+        let headers: Vec<_> =
+            args.headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
         assert_eq!(headers, [("a", Some("1")), ("b", None), ("a", Some("x=y")), ("c", Some(""))]);
         assert!(parse(&["-H", "=1"]).is_err());
     }
@@ -283,7 +306,8 @@ mod tests {
 
     #[test]
     fn numbers_are_checked() {
-        for bad in [["--rate", "0"], ["--rate", "x"], ["--rate", "inf"], ["-p", "-1"], ["-p", "x"]] {
+        for bad in [["--rate", "0"], ["--rate", "x"], ["--rate", "inf"], ["-p", "-1"], ["-p", "x"]]
+        {
             assert!(parse(&bad).is_err(), "{bad:?}");
         }
         let args = parse(&["--rate", "0.5", "-p", "3"]).unwrap();

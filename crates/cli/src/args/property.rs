@@ -14,17 +14,20 @@ use crate::settings::{Property, is_misspelt_bootstrap, resolve};
 /// The option `-X`, which may be repeated.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Properties {
-    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated; the last value wins. Other users can see
-    /// command-line arguments, so pass secrets by reference: -X 'sasl.password=${env:NAME}', or ${file:PATH}
+    /// A client setting with its Kafka name, such as -X linger.ms=20. May be repeated; the last
+    /// value wins. Other users can see command-line arguments, so pass secrets by reference: -X
+    /// 'sasl.password=${env:NAME}', or ${file:PATH}
     #[arg(short = 'X', long = "property", value_name = "KEY=VALUE", value_parser = SettingParser(client_setting))]
     pub(crate) properties: Vec<Property>,
 }
 
 impl Properties {
-    /// Returns the settings for one of several clients. This includes unknown settings, so that the client refuses them.
+    /// Returns the settings for one of several clients. This includes unknown settings, so that the
+    /// client refuses them.
     pub(crate) fn of(&self, kind: ClientKind) -> Vec<Property> {
-        let is_for_it =
-            |setting: &&Property| clients_of(&setting.key).ok().is_none_or(|kinds| kinds.contains(&kind));
+        let is_for_it = |setting: &&Property| {
+            clients_of(&setting.key).ok().is_none_or(|kinds| kinds.contains(&kind))
+        };
         self.properties
             .iter()
             .filter(|setting| !setting.is_for_registry())
@@ -34,7 +37,8 @@ impl Properties {
     }
 }
 
-/// Unlike clap's own parsers, this one does not repeat the argument in its errors. It may be a secret.
+/// Unlike clap's own parsers, this one does not repeat the argument in its errors. It may be a
+/// secret.
 #[derive(Clone)]
 pub(crate) struct SettingParser(pub(super) fn(&str) -> Result<Property, String>);
 
@@ -53,7 +57,8 @@ impl TypedValueParser for SettingParser {
             _ => "setting".to_owned(),
         };
         self.0(&text.to_string_lossy()).map_err(|reason| {
-            clap::Error::raw(ErrorKind::InvalidValue, format!("invalid {name}: {reason}\n")).with_cmd(command)
+            clap::Error::raw(ErrorKind::InvalidValue, format!("invalid {name}: {reason}\n"))
+                .with_cmd(command)
         })
     }
 }
@@ -67,7 +72,8 @@ impl ValueParserFactory for Property {
     }
 }
 
-/// Parses a client setting. Brokers must be given with `-b`, because messages refer to it, and the command would start a broker without it.
+/// Parses a client setting. Brokers must be given with `-b`, because messages refer to it, and the
+/// command would start a broker without it.
 fn client_setting(text: &str) -> Result<Property, String> {
     let property = setting(text)?;
     if property.key == "bootstrap.servers" || is_misspelt_bootstrap(&property.key) {

@@ -16,15 +16,16 @@ Exit codes: 0 compatible; 1 incompatible or invalid; 2 invalid command line; 3 `
 
 #[derive(Debug, Args)]
 pub(crate) struct RegistryUrl {
-    /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or -F [default: schema.registry.url, or the
-    /// registry of the embedded cluster]
+    /// The URL of the schema registry, or '' for none. Its login and TLS settings come from -X or
+    /// -F [default: schema.registry.url, or the registry of the embedded cluster]
     #[arg(long, value_name = "URL", help_heading = "Schemas")]
     pub(crate) schema_registry: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct IncludePaths {
-    /// Protobuf: a directory to search for imports, as with protoc. May be repeated. The directory of the schema file is searched last
+    /// Protobuf: a directory to search for imports, as with protoc. May be repeated. The directory
+    /// of the schema file is searched last
     #[arg(short = 'I', long, value_name = "DIR", default_value = ".", help_heading = "Schemas")]
     proto_path: Vec<PathBuf>,
 }
@@ -49,13 +50,15 @@ pub(crate) struct RecordSchemas {
     key_schema: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) includes: IncludePaths,
-    /// Protobuf: the message type of the values [default: the type that each record specifies, or the first in the file]
+    /// Protobuf: the message type of the values [default: the type that each record specifies, or
+    /// the first in the file]
     #[arg(long, visible_alias = "message", value_name = "NAME", help_heading = "Schemas")]
     value_message: Option<String>,
     /// Protobuf: the message type of the keys
     #[arg(long, value_name = "NAME", help_heading = "Schemas")]
     key_message: Option<String>,
-    /// Use no schema: keep the bytes of keys and values as they are. --raw=key and --raw=value do that for one of them
+    /// Use no schema: keep the bytes of keys and values as they are. --raw=key and --raw=value do
+    /// that for one of them
     #[arg(long, value_name = "PART", num_args = 0..=1, default_missing_value = "both", require_equals = true)]
     #[arg(hide_possible_values = true, help_heading = "Schemas")]
     raw: Option<RawParts>,
@@ -131,7 +134,8 @@ pub(crate) enum SchemasCommand {
         #[command(flatten)]
         common: SchemasArgs,
     },
-    /// Print a schema. Its version, id and references go to standard error, so the output can be passed to `register`
+    /// Print a schema. Its version, id and references go to standard error, so the output can be
+    /// passed to `register`
     Show {
         /// The subject, such as orders-value
         #[arg(required_unless_present = "id")]
@@ -145,13 +149,16 @@ pub(crate) enum SchemasCommand {
         #[command(flatten)]
         common: SchemasArgs,
     },
-    /// Add a schema to a subject as its next version. If the subject already contains the schema, no version is added
+    /// Add a schema to a subject as its next version. If the subject already contains the schema,
+    /// no version is added
     #[command(after_help = FILE_DETAILS)]
     Register(SchemaFileArgs),
-    /// Check whether a subject would accept a schema, and print the reasons if not. This changes nothing
+    /// Check whether a subject would accept a schema, and print the reasons if not. This changes
+    /// nothing
     #[command(after_help = FILE_DETAILS)]
     Check(SchemaFileArgs),
-    /// Delete a subject, or one version. Records with these schemas can still be read, unless you add --permanent
+    /// Delete a subject, or one version. Records with these schemas can still be read, unless you
+    /// add --permanent
     Delete {
         /// The subject
         subject: String,
@@ -183,8 +190,9 @@ pub(crate) struct SchemaFileArgs {
     /// avro, protobuf or json [default: from the file extension]
     #[arg(long)]
     pub(crate) format: Option<Format>,
-    /// A registered schema that this one uses. NAME is Avro's full name, Protobuf's import path, or the $ref. May be repeated. Without this
-    /// option, `register` takes the imports of a .proto file from the folders of -I, and registers them under their paths
+    /// A registered schema that this one uses. NAME is Avro's full name, Protobuf's import path, or
+    /// the $ref. May be repeated. Without this option, `register` takes the imports of a .proto
+    /// file from the folders of -I, and registers them under their paths
     #[arg(short, long = "reference", value_name = "NAME=SUBJECT[:VERSION]")]
     pub(crate) references: Vec<ReferenceArg>,
     #[command(flatten)]
@@ -203,7 +211,9 @@ pub(crate) struct ReferenceArg {
 impl SchemasCommand {
     pub(crate) fn common(&self) -> &SchemasArgs {
         match self {
-            Self::List { common, .. } | Self::Show { common, .. } | Self::Delete { common, .. } => common,
+            Self::List { common, .. } | Self::Show { common, .. } | Self::Delete { common, .. } => {
+                common
+            }
             Self::Register(args) | Self::Check(args) => &args.common,
         }
     }
@@ -213,10 +223,12 @@ impl FromStr for ReferenceArg {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let parts = text.split_once('=').filter(|(name, subject)| !name.is_empty() && !subject.is_empty());
+        let parts =
+            text.split_once('=').filter(|(name, subject)| !name.is_empty() && !subject.is_empty());
         let (name, target) = parts.ok_or("expected NAME=SUBJECT, or NAME=SUBJECT:VERSION")?;
         // A subject can contain a colon, so split at the last one, and only before a number.
-        let versioned = target.rsplit_once(':').and_then(|(subject, end)| Some((subject, end.parse().ok()?)));
+        let versioned =
+            target.rsplit_once(':').and_then(|(subject, end)| Some((subject, end.parse().ok()?)));
         let (subject, version) = versioned.unwrap_or((target, Version::Latest));
         Ok(Self { name: name.to_owned(), subject: subject.to_owned(), version })
     }

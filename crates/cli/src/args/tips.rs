@@ -1,4 +1,5 @@
-//! Tips for command lines that the parser refuses: options of kcat and of Kafka's tools, and a program without `--`.
+//! Tips for command lines that the parser refuses: options of kcat and of Kafka's tools, and a
+//! program without `--`.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
@@ -7,7 +8,10 @@ const TIPS: [(&[&str], &str); 10] = [
         &["--broker", "--brokers", "--broker-list", "--bootstrap-servers", "--zookeeper"],
         "name the brokers with `-b HOST:PORT`",
     ),
-    (&["-X", "--property"], "client settings go after the command, as in `milena topics list -X KEY=VALUE`"),
+    (
+        &["-X", "--property"],
+        "client settings go after the command, as in `milena topics list -X KEY=VALUE`",
+    ),
     (&["-C"], "use `milena consume`"),
     (&["-P"], "use `milena produce`"),
     (&["-L"], "use `milena metadata`"),
@@ -33,7 +37,8 @@ pub(super) fn add_tip(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Adds a tip for `milena check python service.py`, in which the parser takes the program for a service and trips over its arguments.
+/// Adds a tip for `milena check python service.py`, in which the parser takes the program for a
+/// service and trips over its arguments.
 pub(super) fn add_tip_for_check(
     mut error: clap::Error,
     command: clap::Command,
@@ -46,7 +51,8 @@ pub(super) fn add_tip_for_check(
     // This parser stops at the error too, but returns what it has read until then.
     let Ok(matches) = command.ignore_errors(true).try_get_matches_from(words) else { return error };
     if matches.subcommand_matches("check").is_some_and(|check| check.contains_id("service")) {
-        let tip = "put `--` before a program and its arguments, as in `milena check --feed orders=orders.jsonl -- python service.py`";
+        let tip = "put `--` before a program and its arguments, as in `milena check --feed \
+            orders=orders.jsonl -- python service.py`";
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error

@@ -22,7 +22,8 @@ pub(crate) enum TopicsCommand {
     List(ListArgs),
     /// Create topics
     Create(CreateArgs),
-    /// Show partitions, leaders, epochs, replicas, in-sync replicas, and settings that differ from the default
+    /// Show partitions, leaders, epochs, replicas, in-sync replicas, and settings that differ from
+    /// the default
     Describe(DescribeArgs),
     /// Show the start and end offset of each partition, and its number of records
     Offsets(OffsetsArgs),
@@ -30,7 +31,8 @@ pub(crate) enum TopicsCommand {
     Alter(AlterTopicArgs),
     /// Move replicas to other brokers, and show the progress
     Reassign(ReassignArgs),
-    /// Delete all records of topics or partitions. Settings, offsets and groups are kept. This cannot be undone
+    /// Delete all records of topics or partitions. Settings, offsets and groups are kept. This
+    /// cannot be undone
     #[command(aliases = ["purge", "truncate"])]
     Empty(EmptyArgs),
     /// Delete topics immediately. This cannot be undone
@@ -50,7 +52,9 @@ pub(crate) struct ListArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  milena topics create quakes tremors -p 6 -c retention.ms=86400000")]
+#[command(
+    after_help = "Example:\n  milena topics create quakes tremors -p 6 -c retention.ms=86400000"
+)]
 pub(crate) struct CreateArgs {
     /// The topics to create
     #[arg(value_name = "TOPIC", required_unless_present = "topic")]
@@ -169,9 +173,11 @@ mod tests {
     use crate::args::{Cli, Command};
 
     fn parse(line: &str) -> Result<TopicsCommand, clap::Error> {
-        Cli::try_parse_from(format!("milena topics {line}").split(' ')).map(|cli| match cli.command {
-            Command::Topics(command) => command,
-            other => panic!("{other:?}"),
+        Cli::try_parse_from(format!("milena topics {line}").split(' ')).map(|cli| {
+            match cli.command {
+                Command::Topics(command) => command,
+                other => panic!("{other:?}"),
+            }
         })
     }
 
@@ -183,7 +189,10 @@ mod tests {
         assert_eq!(args.topics(), [""; 0]);
         let Ok(TopicsCommand::Alter(args)) = parse("alter a -p 3") else { panic!("alter") };
         assert_eq!(args.topic.as_str(), "a");
-        assert!(parse("delete").is_err() && parse("empty").is_err(), "nothing is deleted by default");
+        assert!(
+            parse("delete").is_err() && parse("empty").is_err(),
+            "nothing is deleted by default"
+        );
     }
 
     #[test]

@@ -24,8 +24,8 @@ pub(crate) enum UsersCommand {
     Add {
         #[command(flatten)]
         user: UserArgs,
-        /// The password. Other users can see command-line arguments, so pass it by reference: ${env:NAME} or ${file:PATH} [default: the
-        /// first line of standard input]
+        /// The password. Other users can see command-line arguments, so pass it by reference:
+        /// ${env:NAME} or ${file:PATH} [default: the first line of standard input]
         #[arg(long, value_name = "PASSWORD", allow_hyphen_values = true)]
         password: Option<PasswordArg>,
         /// The iterations of PBKDF2, 4096 to 16384

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::settings::Property;
 
-/// Settings by their Kafka names. Each is a [`Property`], which erases its value when it is dropped.
+/// Settings by their Kafka names. Each is a [`Property`], which erases its value when it is
+/// dropped.
 #[derive(Default)]
 pub(super) struct BrokerSettings(BTreeMap<String, Property>);
 

@@ -1,7 +1,8 @@
 //! [`ImageVariables`]: the environment variables of Kafka's container images, as settings.
 //!
-//! The images of Apache and Confluent turn `KAFKA_NUM_PARTITIONS` into `num.partitions`. Bitnami's does that with `KAFKA_CFG_NUM_PARTITIONS`.
-//! Kafka: `KafkaDockerWrapper`, and the image's script `configure`.
+//! The images of Apache and Confluent turn `KAFKA_NUM_PARTITIONS` into `num.partitions`. Bitnami's
+//! does that with `KAFKA_CFG_NUM_PARTITIONS`. Kafka: `KafkaDockerWrapper`, and the image's script
+//! `configure`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,19 +21,22 @@ use crate::settings::Property;
 const SECRETS: &str = "/etc/kafka/secrets";
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
-const CLUSTER_ID_VARIABLES: [&str; 3] = ["CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"];
-/// The prefixes of the variables `…_USERS` and `…_PASSWORDS`. The first is Bitnami's. Our image sets the others for the users that a start
-/// script has added with `kafka-storage` or `kafka-configs`.
+const CLUSTER_ID_VARIABLES: [&str; 3] =
+    ["CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"];
+/// The prefixes of the variables `…_USERS` and `…_PASSWORDS`. The first is Bitnami's. Our image
+/// sets the others for the users that a start script has added with `kafka-storage` or
+/// `kafka-configs`.
 const USER_VARIABLES: [(&str, Hash); 4] = [
     ("KAFKA_CLIENT", Hash::Sha256),
     ("KAFKA_CLIENT", Hash::Sha512),
     ("MILENA_SCRAM_SHA_256", Hash::Sha256),
     ("MILENA_SCRAM_SHA_512", Hash::Sha512),
 ];
-const SEVERAL_BROKERS: &str =
-    "For three brokers, keep one container and set MILENA_BROKERS=3 (without the image, pass --brokers 3)";
+const SEVERAL_BROKERS: &str = "For three brokers, keep one container and set MILENA_BROKERS=3 \
+    (without the image, pass --brokers 3)";
 
-/// The variables that configure the image, the JVM and its logging rather than the broker, without their prefix `KAFKA_`.
+/// The variables that configure the image, the JVM and its logging rather than the broker, without
+/// their prefix `KAFKA_`.
 const NO_SETTINGS: [&str; 18] = [
     "CLIENT_LISTENER_NAME",
     "CLIENT_PASSWORDS",
@@ -60,7 +64,11 @@ pub(super) struct ImageVariables(BTreeMap<String, Secret>);
 impl ImageVariables {
     pub(super) fn of_process() -> Self {
         let to_text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-        Self(std::env::vars_os().map(|(name, value)| (to_text(name), to_text(value).into())).collect())
+        Self(
+            std::env::vars_os()
+                .map(|(name, value)| (to_text(name), to_text(value).into()))
+                .collect(),
+        )
     }
 
     /// Returns the value of a variable, unless it is empty.
@@ -82,22 +90,30 @@ impl ImageVariables {
         self.get("HOSTNAME")
     }
 
-    /// Returns the settings among the variables. Those with the prefix `KAFKA_CFG_` come last, because they override the others.
+    /// Returns the settings among the variables. Those with the prefix `KAFKA_CFG_` come last,
+    /// because they override the others.
     ///
     /// # Errors
     /// A value has a malformed escape, or a variable belongs to Bitnami's own setup of TLS.
     pub(super) fn settings(&self) -> anyhow::Result<Vec<Property>> {
         let (mut settings, mut of_bitnami) = (Vec::new(), Vec::new());
         for (name, value) in &self.0 {
-            let (name, settings) = match (name.strip_prefix(BITNAMI_PREFIX), name.strip_prefix("KAFKA_")) {
-                (Some(name), _) => (name, &mut of_bitnami),
-                (None, Some(own)) if own.starts_with("TLS_") || own == "CERTIFICATE_PASSWORD" => bail!(
-                    "{name} is not supported: describe the stores with KAFKA_CFG_SSL_KEYSTORE_LOCATION, _PASSWORD and _TYPE and the same \
-                     for TRUSTSTORE, and ask for client certificates with KAFKA_CFG_SSL_CLIENT_AUTH"
-                ),
-                (None, Some(name)) if !NO_SETTINGS.contains(&name) => (name, &mut settings),
-                _ => continue,
-            };
+            let (name, settings) =
+                match (name.strip_prefix(BITNAMI_PREFIX), name.strip_prefix("KAFKA_")) {
+                    (Some(name), _) => (name, &mut of_bitnami),
+                    (None, Some(own))
+                        if own.starts_with("TLS_") || own == "CERTIFICATE_PASSWORD" =>
+                    {
+                        bail!(
+                            "{name} is not supported: describe the stores with \
+                         KAFKA_CFG_SSL_KEYSTORE_LOCATION, _PASSWORD and _TYPE and the same for \
+                         TRUSTSTORE, and ask for client certificates with \
+                         KAFKA_CFG_SSL_CLIENT_AUTH"
+                        )
+                    }
+                    (None, Some(name)) if !NO_SETTINGS.contains(&name) => (name, &mut settings),
+                    _ => continue,
+                };
             settings.push(to_setting(name, value.expose())?);
         }
         settings.append(&mut of_bitnami);
@@ -112,7 +128,8 @@ impl ImageVariables {
         let options = self.get("KAFKA_OPTS").unwrap_or_default();
         // As in the JVM, the last one wins. A second `=` tells Java to read no other file.
         let Some((_, rest)) = options.rsplit_once(JAAS_OPTION) else { return Ok(Vec::new()) };
-        let path = rest.split_whitespace().next().unwrap_or_default().trim_matches(['=', '"', '\'']);
+        let path =
+            rest.split_whitespace().next().unwrap_or_default().trim_matches(['=', '"', '\'']);
         jaas_file::read(Path::new(path.strip_prefix("file:").unwrap_or(path)))
     }
 
@@ -127,10 +144,12 @@ impl ImageVariables {
         };
         let mut users = Vec::new();
         for (prefix, hash) in USER_VARIABLES {
-            let (names, passwords) = (list(format!("{prefix}_USERS")), list(format!("{prefix}_PASSWORDS")));
+            let (names, passwords) =
+                (list(format!("{prefix}_USERS")), list(format!("{prefix}_PASSWORDS")));
             ensure!(
                 names.len() == passwords.len(),
-                "{prefix}_USERS has {} entries and {prefix}_PASSWORDS has {}: give each user one password",
+                "{prefix}_USERS has {} entries and {prefix}_PASSWORDS has {}: give each user one \
+                 password",
                 names.len(),
                 passwords.len()
             );
@@ -141,11 +160,14 @@ impl ImageVariables {
         Ok(users)
     }
 
-    /// Adds the defaults in which the images and Kafka differ from `milena broker`. `host_name` is advertised for a listener without a host.
+    /// Adds the defaults in which the images and Kafka differ from `milena broker`. `host_name` is
+    /// advertised for a listener without a host.
     pub(super) fn add_defaults(&self, settings: &mut BrokerSettings, host_name: Option<&str>) {
         if self.is_for_bitnami() && self.get("KAFKA_CLIENT_USERS").is_some() {
-            settings
-                .set_default(Property::new("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"));
+            settings.set_default(Property::new(
+                "sasl.enabled.mechanisms",
+                "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+            ));
         }
         if !settings.contains("advertised.listeners") {
             replace_advertised_host_name(settings);
@@ -153,22 +175,29 @@ impl ImageVariables {
         if let Some(listeners) = self.default_listeners(settings) {
             settings.set_default(Property::new("listeners", &listeners));
         }
-        // Kafka advertises the name of its machine, where `milena broker` would advertise the loopback address.
+        // Kafka advertises the name of its machine, where `milena broker` would advertise the
+        // loopback address.
         let advertised = settings.get("advertised.listeners").or(settings.get("listeners"));
-        if let (Some(host), Some(advertised)) = (host_name, advertised.filter(|list| list.contains("://:"))) {
+        if let (Some(host), Some(advertised)) =
+            (host_name, advertised.filter(|list| list.contains("://:")))
+        {
             let complete = advertised.replace("://:", &format!("://{host}:"));
             settings.set(Property::new("advertised.listeners", &complete));
         }
     }
 
-    /// Returns `None` if the variables say nothing about listeners. Apache's image then serves `localhost:9092`, like `milena broker`.
+    /// Returns `None` if the variables say nothing about listeners. Apache's image then serves
+    /// `localhost:9092`, like `milena broker`.
     fn default_listeners(&self, settings: &BrokerSettings) -> Option<String> {
         const OF_KAFKA: &str = "PLAINTEXT://:9092";
         let Some(advertised) = settings.get("advertised.listeners") else {
             return (self.is_for_bitnami() || settings.contains("zookeeper.connect"))
                 .then(|| OF_KAFKA.to_owned());
         };
-        if self.is_for_bitnami() && advertised.starts_with("PLAINTEXT://") && !advertised.contains(',') {
+        if self.is_for_bitnami()
+            && advertised.starts_with("PLAINTEXT://")
+            && !advertised.contains(',')
+        {
             return Some(OF_KAFKA.to_owned());
         }
         // The images of Apache and Confluent listen on the advertised ports, at all addresses.
@@ -176,7 +205,8 @@ impl ImageVariables {
     }
 }
 
-/// Replaces the host in each entry of a list of listeners. An invalid entry stays as it is, so that the broker can report it.
+/// Replaces the host in each entry of a list of listeners. An invalid entry stays as it is, so that
+/// the broker can report it.
 pub(super) fn with_host(listeners: &str, host: &str) -> String {
     let replace = |entry: &str| match (entry.split_once("://"), entry.rsplit_once(':')) {
         (Some((name, address)), Some((_, port))) if address.contains(':') => {
@@ -187,19 +217,24 @@ pub(super) fn with_host(listeners: &str, host: &str) -> String {
     listeners.split(',').map(replace).collect::<Vec<_>>().join(",")
 }
 
-/// Before Kafka 3, `advertised.host.name`, `advertised.port` and `port` described a single listener.
+/// Before Kafka 3, `advertised.host.name`, `advertised.port` and `port` described a single
+/// listener.
 fn replace_advertised_host_name(settings: &mut BrokerSettings) {
     let Some(host) = settings.remove("advertised.host.name") else { return };
-    let mut take_port = |name| settings.remove(name).and_then(|port| port.value.parse::<u16>().ok());
+    let mut take_port =
+        |name| settings.remove(name).and_then(|port| port.value.parse::<u16>().ok());
     let port = take_port("port").unwrap_or(9092);
     let advertised_port = take_port("advertised.port").unwrap_or(port);
     settings.set_default(Property::new("listeners", &format!("PLAINTEXT://:{port}")));
-    settings
-        .set(Property::new("advertised.listeners", &format!("PLAINTEXT://{}:{advertised_port}", host.value)));
+    settings.set(Property::new(
+        "advertised.listeners",
+        &format!("PLAINTEXT://{}:{advertised_port}", host.value),
+    ));
 }
 
-/// Checks that the settings do not describe one node of a cluster of several containers. Each of those would be a cluster of its own,
-/// and clients would find different records depending on the container that they ask first.
+/// Checks that the settings do not describe one node of a cluster of several containers. Each of
+/// those would be a cluster of its own, and clients would find different records depending on the
+/// container that they ask first.
 ///
 /// Returns a warning if that cannot be known.
 ///
@@ -212,10 +247,13 @@ pub(super) fn check_whole_cluster(settings: &BrokerSettings) -> anyhow::Result<O
     };
     let explain = |cause: String| {
         format!(
-            "{cause}, but Milena's brokers share a process, so they cannot form a cluster with other containers. {SEVERAL_BROKERS}"
+            "{cause}, but Milena's brokers share a process, so they cannot form a cluster with \
+             other containers. {SEVERAL_BROKERS}"
         )
     };
-    for name in ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "initial.controllers"] {
+    for name in
+        ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "initial.controllers"]
+    {
         let count = list(name).len();
         ensure!(count <= 1, explain(format!("{name} names {count} controllers")));
     }
@@ -227,7 +265,8 @@ pub(super) fn check_whole_cluster(settings: &BrokerSettings) -> anyhow::Result<O
     }
     Ok((!list("zookeeper.connect").is_empty()).then(|| {
         format!(
-            "this container is a whole cluster: it does not use ZooKeeper, and does not join other brokers. {SEVERAL_BROKERS}"
+            "this container is a whole cluster: it does not use ZooKeeper, and does not join \
+             other brokers. {SEVERAL_BROKERS}"
         )
     }))
 }
@@ -238,7 +277,10 @@ fn to_setting(name: &str, value: &str) -> anyhow::Result<Property> {
     let key = name.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
     let of_store = |suffix| {
         let store = key.strip_suffix(suffix)?;
-        ["ssl.key", "ssl.keystore", "ssl.truststore"].iter().any(|end| store.ends_with(end)).then_some(store)
+        ["ssl.key", "ssl.keystore", "ssl.truststore"]
+            .iter()
+            .any(|end| store.ends_with(end))
+            .then_some(store)
     };
     Ok(if let Some(store) = of_store(".filename") {
         Property { key: format!("{store}.location"), value: format!("{SECRETS}/{value}") }
@@ -280,7 +322,11 @@ mod tests {
                 "listener.name.a_b-c.ssl.keystore.key",
                 "1\n2\n3",
             ),
-            ("KAFKA_SSL_KEYSTORE_FILENAME=a.jks", "ssl.keystore.location", "/etc/kafka/secrets/a.jks"),
+            (
+                "KAFKA_SSL_KEYSTORE_FILENAME=a.jks",
+                "ssl.keystore.location",
+                "/etc/kafka/secrets/a.jks",
+            ),
             ("KAFKA_SSL_KEY_CREDENTIALS=b", "ssl.key.password", "${file:/etc/kafka/secrets/b}"),
             (
                 "KAFKA_LISTENER_NAME_A_SSL_TRUSTSTORE_FILENAME=c",
@@ -305,14 +351,26 @@ mod tests {
             ),
             ("KAFKA_LISTENERS=A://:1,B://b:2", "A://:1,B://b:2", "A://own:1,B://b:2"),
             ("KAFKA_ZOOKEEPER_CONNECT=z:1", "PLAINTEXT://:9092", "PLAINTEXT://own:9092"),
-            ("KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://:1", "PLAINTEXT://:9092", "PLAINTEXT://own:1"),
-            ("KAFKA_ADVERTISED_HOST_NAME=a KAFKA_ADVERTISED_PORT=1", "PLAINTEXT://:9092", "PLAINTEXT://a:1"),
+            (
+                "KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://:1",
+                "PLAINTEXT://:9092",
+                "PLAINTEXT://own:1",
+            ),
+            (
+                "KAFKA_ADVERTISED_HOST_NAME=a KAFKA_ADVERTISED_PORT=1",
+                "PLAINTEXT://:9092",
+                "PLAINTEXT://a:1",
+            ),
             ("KAFKA_ADVERTISED_HOST_NAME=a KAFKA_PORT=1", "PLAINTEXT://:1", "PLAINTEXT://a:1"),
         ] {
             let mut settings = settings_of(text);
             variables(text).add_defaults(&mut settings, Some("own"));
             let get = |name: &str| settings.get(name).unwrap_or_default();
-            assert_eq!((get("listeners"), get("advertised.listeners")), (listeners, advertised), "{text}");
+            assert_eq!(
+                (get("listeners"), get("advertised.listeners")),
+                (listeners, advertised),
+                "{text}"
+            );
         }
     }
 
@@ -342,7 +400,11 @@ mod tests {
     fn each_user_needs_a_password() {
         let users = variables("KAFKA_CLIENT_USERS=a,b KAFKA_CLIENT_PASSWORDS=1;2").users().unwrap();
         let of_sha_512 = users.iter().filter(|user| user.hash == Hash::Sha512);
-        assert!(of_sha_512.map(|user| (&*user.name, &**user.password.expose())).eq([("a", "1"), ("b", "2")]));
+        assert!(
+            of_sha_512
+                .map(|user| (&*user.name, &**user.password.expose()))
+                .eq([("a", "1"), ("b", "2")])
+        );
         assert!(variables("KAFKA_CLIENT_USERS=a").users().is_err());
     }
 }

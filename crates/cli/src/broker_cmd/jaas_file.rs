@@ -12,7 +12,8 @@ use crate::settings::Property;
 
 const SERVER_ENTRY: &str = "KafkaServer";
 
-/// Returns the settings for the entries `KafkaServer` and `LISTENER.KafkaServer`. The other entries are for ZooKeeper and for clients.
+/// Returns the settings for the entries `KafkaServer` and `LISTENER.KafkaServer`. The other entries
+/// are for ZooKeeper and for clients.
 ///
 /// # Errors
 /// The file cannot be read, or a broker's entry has a module that is not supported.
@@ -27,27 +28,35 @@ fn to_settings(text: &str) -> anyhow::Result<Vec<Property>> {
     for FileModule { entry, name, text } in jaas::parse_file(text)? {
         let prefix = match entry.strip_suffix(SERVER_ENTRY) {
             Some("") => String::new(),
-            Some(listener) if listener.ends_with('.') => format!("listener.name.{}", listener.to_lowercase()),
+            Some(listener) if listener.ends_with('.') => {
+                format!("listener.name.{}", listener.to_lowercase())
+            }
             _ => continue,
         };
         let modules = entries.entry(prefix).or_default();
         let mechanism = match name.as_str() {
             "PlainLoginModule" => "plain",
             "OAuthBearerLoginModule" => "oauthbearer",
-            // Its options are the login of one broker at another. The users of SCRAM are in the cluster's metadata.
+            // Its options are the login of one broker at another. The users of SCRAM are in the
+            // cluster's metadata.
             "ScramLoginModule" => continue,
             _ => bail!(
-                "a login module of {entry} is not supported: use PlainLoginModule, ScramLoginModule or OAuthBearerLoginModule"
+                "a login module of {entry} is not supported: use PlainLoginModule, \
+                 ScramLoginModule or OAuthBearerLoginModule"
             ),
         };
         modules.entry(mechanism).or_insert(text);
     }
     let mut settings = Vec::new();
     for (prefix, mut modules) in entries {
-        // The entry of a listener replaces the general one. So if it has no users for PLAIN, the listener must not inherit any.
+        // The entry of a listener replaces the general one. So if it has no users for PLAIN, the
+        // listener must not inherit any.
         modules.entry("plain").or_insert_with(|| "PlainLoginModule required;".into());
         for (mechanism, text) in modules {
-            settings.push(Property::new(&format!("{prefix}{mechanism}.sasl.jaas.config"), text.expose()));
+            settings.push(Property::new(
+                &format!("{prefix}{mechanism}.sasl.jaas.config"),
+                text.expose(),
+            ));
         }
     }
     Ok(settings)
@@ -64,7 +73,10 @@ mod tests {
             Client { a.DigestLoginModule required; };";
         let expected = [
             Property::new("plain.sasl.jaas.config", "a.PlainLoginModule required user_a=b;"),
-            Property::new("listener.name.inside.plain.sasl.jaas.config", "PlainLoginModule required;"),
+            Property::new(
+                "listener.name.inside.plain.sasl.jaas.config",
+                "PlainLoginModule required;",
+            ),
         ];
         assert!(to_settings(text).unwrap() == expected);
     }

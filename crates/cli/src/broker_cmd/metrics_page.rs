@@ -1,4 +1,5 @@
-//! `milena broker --metrics PORT`: the page for Prometheus, with the metrics of the brokers and those that clients have pushed.
+//! `milena broker --metrics PORT`: the page for Prometheus, with the metrics of the brokers and
+//! those that clients have pushed.
 
 use std::collections::VecDeque;
 use std::env;
@@ -28,8 +29,9 @@ use crate::args::BrokerArgs;
 use crate::say;
 use crate::signals::Stop;
 
-/// The maximum number of connections, each of which may hold a rendered page in memory. At the limit, a new connection closes the oldest
-/// one that has sent no valid request, so that idle connections cannot block a scrape.
+/// The maximum number of connections, each of which may hold a rendered page in memory. At the
+/// limit, a new connection closes the oldest one that has sent no valid request, so that idle
+/// connections cannot block a scrape.
 const CONNECTIONS_MAX: usize = 4;
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
@@ -53,7 +55,8 @@ impl MetricsPage {
     pub(super) async fn bind(args: &BrokerArgs) -> anyhow::Result<Self> {
         let mut page = Self { listener: None, pushes: Arc::default() };
         if let Some(address) = args.metrics {
-            let failed = || format!("cannot listen on {address}: choose another port for --metrics");
+            let failed =
+                || format!("cannot listen on {address}: choose another port for --metrics");
             let listener = TcpListener::bind(address).await.with_context(failed)?;
             say(&format!("the metrics are at http://{}/metrics", listener.local_addr()?));
             page.listener = Some(listener);
@@ -63,9 +66,9 @@ impl MetricsPage {
 
     pub(super) fn receiver(&self) -> Option<TelemetryReceiver> {
         let pushes = Arc::clone(&self.pushes);
-        self.listener
-            .is_some()
-            .then(|| TelemetryReceiver::new(move |push| pushes.lock().receive(&push, Instant::now())))
+        self.listener.is_some().then(|| {
+            TelemetryReceiver::new(move |push| pushes.lock().receive(&push, Instant::now()))
+        })
     }
 
     /// Answers scrapes until the first signal. One snapshot is made at a time.
@@ -126,23 +129,36 @@ async fn serve_scrape(
     http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await
 }
 
-fn refusal(request: &Request<Incoming>, access: &ScrapeAccess) -> Option<(StatusCode, &'static str)> {
+fn refusal(
+    request: &Request<Incoming>,
+    access: &ScrapeAccess,
+) -> Option<(StatusCode, &'static str)> {
     let host = request
         .headers()
         .get(HOST)
         .and_then(|host| host.to_str().ok()?.split(':').next())
         .unwrap_or_default();
-    // A web site can point its own name to the loopback address (DNS rebinding). Containers use names below `.internal`.
+    // A web site can point its own name to the loopback address (DNS rebinding). Containers use
+    // names below `.internal`.
     if access.is_private
         && host.contains('.')
         && !host.ends_with(".internal")
         && host.parse::<IpAddr>().is_err()
     {
-        return Some((StatusCode::MISDIRECTED_REQUEST, "use localhost or an IP address as the host\n"));
+        return Some((
+            StatusCode::MISDIRECTED_REQUEST,
+            "use localhost or an IP address as the host\n",
+        ));
     }
-    let sent =
-        request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-    if access.token.as_ref().is_some_and(|token| token.as_bytes().ct_ne(sent.unwrap_or_default()).into()) {
+    let sent = request
+        .headers()
+        .get(AUTHORIZATION)
+        .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+    if access
+        .token
+        .as_ref()
+        .is_some_and(|token| token.as_bytes().ct_ne(sent.unwrap_or_default()).into())
+    {
         return Some((StatusCode::UNAUTHORIZED, "send MILENA_METRICS_TOKEN as a bearer token\n"));
     }
     let is_scrape = request.method().is_safe() && request.uri().path() == "/metrics";
@@ -158,5 +174,7 @@ async fn respond(
     }
     let (scrape, page) = oneshot::channel();
     ask.send(scrape).await?;
-    Ok(Response::builder().header(CONTENT_TYPE, Metrics::PROMETHEUS_CONTENT_TYPE).body(page.await?)?)
+    Ok(Response::builder()
+        .header(CONTENT_TYPE, Metrics::PROMETHEUS_CONTENT_TYPE)
+        .body(page.await?)?)
 }

@@ -36,7 +36,8 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     }
     let page = MetricsPage::bind(args).await?;
     setup.config.telemetry_receiver = page.receiver();
-    let in_directory = || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
+    let in_directory =
+        || if args.memory { Some(1) } else { EmbeddedCluster::broker_count_in(&global.data) };
     let needs_cluster = args.secured || args.stdio || args.schema_registry.is_some();
     if let Some(brokers) = args.brokers.or_else(in_directory).or(needs_cluster.then_some(1)) {
         return Box::pin(several::run(&global, args, setup, brokers, &stop, &page)).await;
@@ -46,8 +47,8 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let is_secured = config.is_secured();
     let broker = tokio::select! {
         started = start(config, &args.topics) => started?,
-        // The start may take long, because it recovers large logs. Stopping now is like killing the broker: the next start recovers them.
-        // The exit code is the same as for a later stop.
+        // The start may take long, because it recovers large logs. Stopping now is like killing the
+        // broker: the next start recovers them. The exit code is the same as for a later stop.
         () = stop.asked(1) => return Ok(Outcome::Done),
     };
     setup.report_ignored();
@@ -57,7 +58,10 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     let bootstrap = broker.bootstrap();
     let printed = out.print(|out| writeln!(out, "{bootstrap}")).and_then(|_| out.flush());
     if io::stderr().is_terminal() {
-        say(&format!("the broker serves {} at {bootstrap}; Ctrl-C stops it", global.data.display()));
+        say(&format!(
+            "the broker serves {} at {bootstrap}; Ctrl-C stops it",
+            global.data.display()
+        ));
     }
     if printed.is_ok() {
         page.serve_until(&stop, || broker.metrics()).await;
@@ -70,15 +74,20 @@ pub(crate) async fn run(global: &Global, args: &BrokerArgs) -> anyhow::Result<Ou
     Ok(Outcome::Done)
 }
 
-/// Checks that the ports are free before anything is written, so that a failed start leaves no files behind. Skips the check if brokers
-/// already run on the directory: then that is the error to report.
+/// Checks that the ports are free before anything is written, so that a failed start leaves no
+/// files behind. Skips the check if brokers already run on the directory: then that is the error to
+/// report.
 fn try_ports(dir: &Path, addresses: impl IntoIterator<Item = SocketAddr>) -> anyhow::Result<()> {
     if !matches!(DataDirState::of(dir), Ok(DataDirState::Free)) {
         return Ok(());
     }
     for address in addresses {
         std::net::TcpListener::bind(address).map_err(|source| {
-            port_error(&BrokerError::Bind { listener: DEFAULT_LISTENER.to_owned(), address, source })
+            port_error(&BrokerError::Bind {
+                listener: DEFAULT_LISTENER.to_owned(),
+                address,
+                source,
+            })
         })?;
     }
     Ok(())
@@ -102,7 +111,11 @@ async fn start(config: BrokerConfig, topics: &[TopicSpec]) -> anyhow::Result<Bro
             Ok(()) | Err(BrokerError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 broker.shutdown().await?;
-                return Err(topic_error(topic, &error, matches!(error, BrokerError::Refused { .. })));
+                return Err(topic_error(
+                    topic,
+                    &error,
+                    matches!(error, BrokerError::Refused { .. }),
+                ));
             }
         }
     }
@@ -114,8 +127,13 @@ fn counts(topic: &TopicSpec) -> (i32, i16) {
     (topic.partitions.unwrap_or(-1), topic.replicas.unwrap_or(-1))
 }
 
-/// Builds the error for `--topic`. If the controller has refused the topic, it is reported as a usage error.
-fn topic_error(topic: &TopicSpec, error: &dyn std::error::Error, is_refused: bool) -> anyhow::Error {
+/// Builds the error for `--topic`. If the controller has refused the topic, it is reported as a
+/// usage error.
+fn topic_error(
+    topic: &TopicSpec,
+    error: &dyn std::error::Error,
+    is_refused: bool,
+) -> anyhow::Error {
     let reason = format!("cannot create --topic {}: {error}", topic.name);
     if is_refused { usage_error(reason) } else { anyhow!(reason) }
 }

@@ -38,9 +38,15 @@ impl PushedMetrics {
         }
     }
 
-    /// Replaces a client's metrics. A client without a lifetime has closed, and its gauges are removed immediately. Otherwise its lag would
-    /// be added to that of its successor.
-    fn replace(&mut self, client: Uuid, metrics: Metrics, lifetime: Option<Duration>, now: Instant) {
+    /// Replaces a client's metrics. A client without a lifetime has closed, and its gauges are
+    /// removed immediately. Otherwise its lag would be added to that of its successor.
+    fn replace(
+        &mut self,
+        client: Uuid,
+        metrics: Metrics,
+        lifetime: Option<Duration>,
+        now: Instant,
+    ) {
         self.bytes -= self.clients.remove(&client).map_or(0, |last| last.bytes);
         let metrics: Metrics = metrics
             .into_iter()
@@ -86,7 +92,10 @@ mod tests {
             labels: labels.clone(),
             value: 1.0,
         };
-        [("lag", MetricKind::Gauge), ("total", MetricKind::Counter)].into_iter().map(metric).collect()
+        [("lag", MetricKind::Gauge), ("total", MetricKind::Counter)]
+            .into_iter()
+            .map(metric)
+            .collect()
     }
 
     #[test]
@@ -94,7 +103,10 @@ mod tests {
         let (mut pushed, now) = (PushedMetrics::default(), Instant::now());
         for (lifetime, lag) in [(Some(10 * CLOSED_LIFETIME), Some(1.0)), (None, None)] {
             pushed.replace(Uuid::ZERO, lag_and_total("t"), lifetime, now);
-            assert_eq!(["lag", "total"].map(|name| pushed.snapshot(now).get(name)), [lag, Some(1.0)]);
+            assert_eq!(
+                ["lag", "total"].map(|name| pushed.snapshot(now).get(name)),
+                [lag, Some(1.0)]
+            );
         }
         assert_eq!(pushed.snapshot(now + CLOSED_LIFETIME).get("total"), None);
     }

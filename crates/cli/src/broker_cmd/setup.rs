@@ -29,7 +29,8 @@ pub(super) struct BrokerSetup {
     ignored: BTreeSet<String>,
 }
 
-/// `--host`, `--port` and `--advertise`. They override the settings, so that a broker never listens on more addresses than `--host` says.
+/// `--host`, `--port` and `--advertise`. They override the settings, so that a broker never listens
+/// on more addresses than `--host` says.
 #[derive(Clone)]
 pub(super) struct ListenerOptions {
     /// The address of the first broker, unless `listeners` is set.
@@ -55,13 +56,16 @@ impl BrokerSetup {
         let invalid = |error| usage_error(in_one_line(&error));
         let image = args.from_env.then(ImageVariables::of_process);
         let is_on_one_address = args.host.is_some() && !first.ip().is_unspecified();
-        let mut merged = read_kafkas_settings(args, image.as_ref(), is_on_one_address).map_err(invalid)?;
+        let mut merged =
+            read_kafkas_settings(args, image.as_ref(), is_on_one_address).map_err(invalid)?;
         for setting in &args.properties {
             merged.set(setting.clone());
         }
-        // This comes before the broker sees the setting, because it would fail on a name that only resolves in another network.
+        // This comes before the broker sees the setting, because it would fail on a name that only
+        // resolves in another network.
         if let Some(listeners) = merged.get("listeners").filter(|_| args.host.is_some()) {
-            let host = if first.is_ipv6() { format!("[{}]", first.ip()) } else { first.ip().to_string() };
+            let host =
+                if first.is_ipv6() { format!("[{}]", first.ip()) } else { first.ip().to_string() };
             merged.set(Property::new("listeners", &image_variables::with_host(listeners, &host)));
         }
         let addresses = ListenerOptions {
@@ -85,21 +89,27 @@ impl BrokerSetup {
         let (mut settings, mut ignored) = (Vec::new(), BTreeSet::new());
         for setting in merged.into_properties() {
             let key = setting.key.clone();
-            let is_known =
-                if matches!(&*key, "log.dirs" | "log.dir") && (args.memory || global.is_data_explicit) {
-                    Ok(false)
-                } else if is_on_command_line(args, &key) {
-                    config.set(&key, &setting.value).map(|()| true)
-                } else {
-                    config.set_if_known(&key, &setting.value)
-                };
+            let is_known = if matches!(&*key, "log.dirs" | "log.dir")
+                && (args.memory || global.is_data_explicit)
+            {
+                Ok(false)
+            } else if is_on_command_line(args, &key) {
+                config.set(&key, &setting.value).map(|()| true)
+            } else {
+                config.set_if_known(&key, &setting.value)
+            };
             if is_known.map_err(usage_error)? {
                 settings.push(setting);
             } else {
-                // Print only what looks like a setting's name, because a stray line may be part of a private key or a password.
-                let is_name =
-                    key.contains('.') && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
-                ignored.insert(if is_name { key } else { "entries that are not settings".to_owned() });
+                // Print only what looks like a setting's name, because a stray line may be part of
+                // a private key or a password.
+                let is_name = key.contains('.')
+                    && !key.contains(|c: char| c.is_uppercase() || "/+".contains(c));
+                ignored.insert(if is_name {
+                    key
+                } else {
+                    "entries that are not settings".to_owned()
+                });
             }
         }
         ignored.append(&mut config.ignored_settings);
@@ -135,7 +145,9 @@ impl BrokerSetup {
             if can_choose_id || !matches!(&**key, "node.id" | "broker.id") {
                 builder = builder.set(key, &setting.value);
             } else if is_on_command_line(args, key) {
-                return Err(usage_error(format!("`{key}`: with --brokers they are numbered from 1")));
+                return Err(usage_error(format!(
+                    "`{key}`: with --brokers they are numbered from 1"
+                )));
             } else {
                 self.ignored.insert(key.clone());
             }
@@ -149,7 +161,8 @@ impl BrokerSetup {
             config.scram_users.clone_from(&users);
             // `report_ignored` names them.
             config.ignored_settings.clear();
-            let further = if brokers == 1 { 0 } else { u16::try_from(config.node_id - 1).unwrap_or(0) };
+            let further =
+                if brokers == 1 { 0 } else { u16::try_from(config.node_id - 1).unwrap_or(0) };
             addresses.apply(config, further);
         }))
     }
@@ -164,7 +177,8 @@ impl BrokerSetup {
 }
 
 impl ListenerOptions {
-    /// Applies the options. In a cluster, this broker's ports are the first broker's plus `further`.
+    /// Applies the options. In a cluster, this broker's ports are the first broker's plus
+    /// `further`.
     fn apply(&self, config: &mut BrokerConfig, further: u16) {
         // Without `listeners`, only the first one is for clients, and it has its address already.
         let count = if self.has_listeners { config.listeners.len() } else { 1 };
@@ -172,7 +186,8 @@ impl ListenerOptions {
             if self.has_listeners {
                 self.move_listener(listener, index == 0, further);
             }
-            listener.advertised_port = listener.advertised_port.map(|port| port.saturating_add(further));
+            listener.advertised_port =
+                listener.advertised_port.map(|port| port.saturating_add(further));
             if self.advertise.is_some() {
                 listener.advertised_host.clone_from(&self.advertise);
             }
@@ -184,8 +199,10 @@ impl ListenerOptions {
             listener.advertised_host.clone_from(&self.advertised_host);
         }
         if let Some(port) = self.port.filter(|port| is_first || *port == 0) {
-            // If the advertised port differs from the listener's, the user is forwarding it, so leave it unchanged.
-            listener.advertised_port = listener.advertised_port.filter(|port| *port != listener.bind.port());
+            // If the advertised port differs from the listener's, the user is forwarding it, so
+            // leave it unchanged.
+            listener.advertised_port =
+                listener.advertised_port.filter(|port| *port != listener.bind.port());
             listener.bind.set_port(port);
         }
         if listener.bind.port() != 0 {
@@ -198,26 +215,31 @@ fn is_on_command_line(args: &BrokerArgs, key: &str) -> bool {
     args.properties.iter().any(|setting| setting.key == key)
 }
 
-/// Each further broker of a cluster uses the next port of each listener, so those of two listeners can collide.
+/// Each further broker of a cluster uses the next port of each listener, so those of two listeners
+/// can collide.
 fn check_port_ranges(listeners: &[ListenerConfig], brokers: i32) -> anyhow::Result<()> {
-    let mut ports: Vec<_> = listeners.iter().map(|listener| (listener.bind.port(), &listener.name)).collect();
+    let mut ports: Vec<_> =
+        listeners.iter().map(|listener| (listener.bind.port(), &listener.name)).collect();
     ports.retain(|(port, _)| *port != 0);
     ports.sort();
     for ((port, name), (next_port, next_name)) in ports.iter().zip(ports.iter().skip(1)) {
         let last = i32::from(*port) + brokers - 1;
         if brokers > 1 && i32::from(*next_port) <= last {
             return Err(usage_error(format!(
-                "with {brokers} brokers, listener {name} needs the ports {port} to {last}, but listener {next_name} has {next_port}: \
-                 choose ports that are at least {brokers} apart"
+                "with {brokers} brokers, listener {name} needs the ports {port} to {last}, but \
+                 listener {next_name} has {next_port}: choose ports that are at least {brokers} \
+                 apart"
             )));
         }
     }
     Ok(())
 }
 
-/// Returns the settings of the file, overridden by those of the image's variables. Resolves their references to secrets.
+/// Returns the settings of the file, overridden by those of the image's variables. Resolves their
+/// references to secrets.
 ///
-/// `is_on_one_address` says that `--host` restricts the listeners, so the name of the machine may not lead to them.
+/// `is_on_one_address` says that `--host` restricts the listeners, so the name of the machine may
+/// not lead to them.
 fn read_kafkas_settings(
     args: &BrokerArgs,
     image: Option<&ImageVariables>,
@@ -255,8 +277,10 @@ fn read_file(path: &Path) -> anyhow::Result<Vec<Property>> {
 }
 
 async fn resolve(host: &str, port: u16) -> anyhow::Result<SocketAddr> {
-    let mut addresses = tokio::net::lookup_host((host, port))
-        .await
-        .with_context(|| format!("--host {host} cannot be resolved: use an address of this machine"))?;
-    addresses.next().ok_or_else(|| anyhow!("--host {host} has no address: use an address of this machine"))
+    let mut addresses = tokio::net::lookup_host((host, port)).await.with_context(|| {
+        format!("--host {host} cannot be resolved: use an address of this machine")
+    })?;
+    addresses
+        .next()
+        .ok_or_else(|| anyhow!("--host {host} has no address: use an address of this machine"))
 }

@@ -30,7 +30,9 @@ pub(super) async fn run(
 ) -> anyhow::Result<Outcome> {
     let dir = &global.data;
     if args.memory && args.secured && !args.stdio {
-        return Err(usage_error("--secured writes the passwords into the data directory: omit --memory"));
+        return Err(usage_error(
+            "--secured writes the passwords into the data directory: omit --memory",
+        ));
     }
     let cluster = tokio::select! {
         started = start(global, args, setup, brokers) => Arc::new(started?),
@@ -42,7 +44,10 @@ pub(super) async fn run(
     } else {
         TemporaryBroker::forget(dir);
         let started = ControlServer::start(dir, Arc::clone(&executor)).await;
-        Some(started.with_context(|| format!("no control port for the cluster on {}", dir.display()))?)
+        Some(
+            started
+                .with_context(|| format!("no control port for the cluster on {}", dir.display()))?,
+        )
     };
     let served = if args.stdio {
         cluster.start_journal();
@@ -58,7 +63,8 @@ pub(super) async fn run(
         printed
     };
     drop(control);
-    // Data in memory gains nothing from a clean shutdown, and a test waits for the end of each cluster.
+    // Data in memory gains nothing from a clean shutdown, and a test waits for the end of each
+    // cluster.
     if !args.memory {
         tokio::select! {
             closed = close(cluster) => closed.context("the brokers did not shut down cleanly")?,
@@ -103,9 +109,11 @@ async fn start(
         builder = builder.schema_registry_at(port);
     }
     let first = setup.addresses.first;
-    // With port 0 the system chooses all ports. If there are not enough ports after the first one, the cluster reports it.
-    let port_of =
-        |further: i32| Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?);
+    // With port 0 the system chooses all ports. If there are not enough ports after the first one,
+    // the cluster reports it.
+    let port_of = |further: i32| {
+        Some(first.port()).filter(|port| *port != 0)?.checked_add(further.try_into().ok()?)
+    };
     let port = |further| port_of(further).map(|port| SocketAddr::new(first.ip(), port));
     if !setup.addresses.has_listeners && !args.memory {
         try_ports(&global.data, (0..brokers).map_while(port))?;
@@ -117,7 +125,9 @@ async fn start(
         ClusterError::Cluster(BrokerError::Bind { .. }) => {
             anyhow!("{error}: choose another port for --schema-registry (0 lets the system choose)")
         }
-        ClusterError::Cluster(BrokerError::ForeignFile(_)) => crate::data_dir::foreign_file_error(&error),
+        ClusterError::Cluster(BrokerError::ForeignFile(_)) => {
+            crate::data_dir::foreign_file_error(&error)
+        }
         error => error.into(),
     })?;
     for topic in &args.topics {
@@ -126,7 +136,11 @@ async fn start(
             Ok(()) | Err(ClusterError::Refused { code: ErrorCode::TOPIC_ALREADY_EXISTS, .. }) => {}
             Err(error) => {
                 cluster.shutdown().await?;
-                return Err(topic_error(topic, &error, matches!(error, ClusterError::Refused { .. })));
+                return Err(topic_error(
+                    topic,
+                    &error,
+                    matches!(error, ClusterError::Refused { .. }),
+                ));
             }
         }
     }

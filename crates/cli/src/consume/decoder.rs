@@ -16,8 +16,8 @@ use crate::registry::{RegistrySettings, has_subject};
 use crate::{say, usage_error};
 
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a share consumer waits for a registry that is down. It is long, because giving up releases the records, and after a few such
-/// deliveries the share group would drop them.
+/// How long a share consumer waits for a registry that is down. It is long, because giving up
+/// releases the records, and after a few such deliveries the share group would drop them.
 const SHARE_REGISTRY_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How many undecodable records are reported individually. Further ones are only counted.
@@ -60,22 +60,28 @@ impl RecordDecoder {
         for part in [Part::Key, Part::Value].into_iter().filter(|part| !schemas.is_raw(*part)) {
             let name = of_part(part, "key", "value");
             let (decoder, registry) = match (schemas.file(part), schemas.message(part), &registry) {
-                (Some(file), message, _) => {
-                    (JsonDecoder::local(schemas.includes.read(file)?, message).map_err(usage_error)?, None)
-                }
+                (Some(file), message, _) => (
+                    JsonDecoder::local(schemas.includes.read(file)?, message)
+                        .map_err(usage_error)?,
+                    None,
+                ),
                 (None, Some(_), _) => {
                     return Err(usage_error(format!("--{name}-message needs --{name}-schema")));
                 }
-                (None, None, Some(registry)) => (JsonDecoder::new(registry), Some(registry.clone())),
+                (None, None, Some(registry)) => {
+                    (JsonDecoder::new(registry), Some(registry.clone()))
+                }
                 (None, None, None) => continue,
             };
             if format.is_none_or(|format| of_part(part, format.has_key(), format.has_value())) {
                 parts.push(PartDecoder { part, decoder, registry, has_subject: BTreeMap::new() });
             }
         }
-        let default = if args.share_group.is_some() { SHARE_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
-        let registry_timeout =
-            args.registry_wait.map_or(default, |millis| Duration::from_millis(millis.unsigned_abs()));
+        let default =
+            if args.share_group.is_some() { SHARE_REGISTRY_TIMEOUT } else { REGISTRY_TIMEOUT };
+        let registry_timeout = args
+            .registry_wait
+            .map_or(default, |millis| Duration::from_millis(millis.unsigned_abs()));
         Ok((!parts.is_empty()).then_some(Self { parts, registry_timeout, failures: 0 }))
     }
 
@@ -85,7 +91,8 @@ impl RecordDecoder {
             && let Some(topic) = topics.first()
         {
             let subject = format!("{topic}-value");
-            retry_while_down(self.registry_timeout, async || has_subject(registry, &subject).await).await?;
+            retry_while_down(self.registry_timeout, async || has_subject(registry, &subject).await)
+                .await?;
         }
         Ok(())
     }
@@ -116,8 +123,8 @@ impl RecordDecoder {
             if self.failures <= REPORTED_FAILURES_MAX {
                 errors.into_iter().flatten().for_each(|error| say(error));
             } else if self.failures == REPORTED_FAILURES_MAX + 1 {
-                say("more records cannot be decoded; --json shows the error for each, and --raw turns \
-                     decoding off");
+                say("more records cannot be decoded; --json shows the error for each, and --raw \
+                     turns decoding off");
             }
         }
         Ok(())
@@ -129,7 +136,10 @@ impl RecordDecoder {
             0 => {}
             1 => say("1 record could not be decoded, and was printed unchanged"),
             failures => {
-                say(&format!("{} records could not be decoded, and were printed unchanged", count(failures)));
+                say(&format!(
+                    "{} records could not be decoded, and were printed unchanged",
+                    count(failures)
+                ));
             }
         }
         self.failures > 0
@@ -137,12 +147,18 @@ impl RecordDecoder {
 }
 
 impl PartDecoder {
-    /// Decodes a key or a value. An error that the record causes is stored in `out`, and only a failure of the registry is returned.
-    async fn decode(&mut self, record: &ConsumerRecord, out: &mut DecodedPart) -> milena_schemas::Result<()> {
+    /// Decodes a key or a value. An error that the record causes is stored in `out`, and only a
+    /// failure of the registry is returned.
+    async fn decode(
+        &mut self,
+        record: &ConsumerRecord,
+        out: &mut DecodedPart,
+    ) -> milena_schemas::Result<()> {
         out.json.clear();
         (out.schema_id, out.error) = (None, None);
         let Some(bytes) = of_part(self.part, &record.key, &record.value) else { return Ok(()) };
-        // Saves the allocation of an error for each plain key. An id is in a header, or after the byte 0.
+        // Saves the allocation of an error for each plain key. An id is in a header, or after the
+        // byte 0.
         if bytes.first() != Some(&0)
             && record.headers.is_empty()
             && self.has_subject.get(&record.topic) == Some(&false)
@@ -157,7 +173,8 @@ impl PartDecoder {
             Err(error) => error,
         };
         out.json.clear();
-        // List the errors that are the record's fault explicitly, so that any new kind of error stops the command.
+        // List the errors that are the record's fault explicitly, so that any new kind of error
+        // stops the command.
         let may_be_plain = match error.kind() {
             ErrorKind::NoSchema => true,
             // A key that is a small big-endian number also starts with the byte 0.
@@ -185,7 +202,8 @@ impl PartDecoder {
         };
         if !exists && self.part == Part::Value {
             say(&format!(
-                "the registry has no subject {subject}: values without a schema are printed unchanged"
+                "the registry has no subject {subject}: values without a schema are printed \
+                 unchanged"
             ));
         }
         self.has_subject.insert(Arc::clone(topic), exists);
@@ -207,7 +225,8 @@ async fn retry_while_down<T>(
                 }
                 if is_first {
                     say(&format!(
-                        "{error}; waiting for it up to {timeout:?} (--registry-wait), or until Ctrl-C"
+                        "{error}; waiting for it up to {timeout:?} (--registry-wait), or until \
+                         Ctrl-C"
                     ));
                 }
                 tokio::time::sleep(RETRY_BACKOFF).await;

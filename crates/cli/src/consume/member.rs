@@ -1,6 +1,7 @@
 //! Reads as a member of a group.
 //!
-//! The member does not use auto-commit, which would also commit records that `-c` or a closed output kept from being written.
+//! The member does not use auto-commit, which would also commit records that `-c` or a closed
+//! output kept from being written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -29,7 +30,8 @@ use crate::{Outcome, say, usage_error};
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the member checks whether a commit is due, and whether `-e` has reached the end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to hand partitions over.
+/// How long `-e` waits after an empty assignment. Other members may need two heartbeats of 5 s to
+/// hand partitions over.
 const EMPTY_ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The metadata refresh interval with a pattern, and so the time until a new topic is found.
@@ -43,9 +45,10 @@ pub(super) async fn consume(
     printer: Printer<'_>,
     stop: &Stop,
 ) -> anyhow::Result<Outcome> {
-    let commits =
-        setting(global, args, "enable.auto.commit").is_none_or(|value| !value.eq_ignore_ascii_case("false"));
-    let millis = setting(global, args, "auto.commit.interval.ms").and_then(|millis| millis.parse().ok());
+    let commits = setting(global, args, "enable.auto.commit")
+        .is_none_or(|value| !value.eq_ignore_ascii_case("false"));
+    let millis =
+        setting(global, args, "auto.commit.interval.ms").and_then(|millis| millis.parse().ok());
     let member = Member {
         progress: Arc::default(),
         start: args.offset.filter(|start| !matches!(start, StartAt::Beginning | StartAt::End)),
@@ -54,7 +57,8 @@ pub(super) async fn consume(
         commits_start: commits
             && match args.offset {
                 Some(start) => !matches!(start, StartAt::Beginning),
-                None => setting(global, args, "auto.offset.reset").is_some_and(|reset| reset != "earliest"),
+                None => setting(global, args, "auto.offset.reset")
+                    .is_some_and(|reset| reset != "earliest"),
             },
         is_verbose: global.verbose,
     };
@@ -82,11 +86,13 @@ fn subscribe(
     args: &ConsumeArgs,
     member: Member,
 ) -> anyhow::Result<GroupConsumer> {
-    let mut defaults = vec![("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
+    let mut defaults =
+        vec![("auto.offset.reset", "earliest"), ("allow.auto.create.topics", "false")];
     defaults.extend(args.exits_at_end().then_some(client::MISSING_TOPIC_TIMEOUT));
     defaults.extend(args.pattern.is_some().then_some(PATTERN_METADATA_AGE));
     let mut overrides = args.properties.properties.clone();
-    overrides.extend([Property::new("group.id", group), Property::new("enable.auto.commit", "false")]);
+    overrides
+        .extend([Property::new("group.id", group), Property::new("enable.auto.commit", "false")]);
     match args.offset {
         Some(StartAt::Beginning) => overrides.push(Property::new("auto.offset.reset", "earliest")),
         Some(StartAt::End) => overrides.push(Property::new("auto.offset.reset", "latest")),
@@ -96,15 +102,17 @@ fn subscribe(
     // A member changes the offsets of its group.
     cluster.announce();
     match &args.pattern {
-        Some(pattern) => Pattern::new(pattern).and_then(|pattern| consumer.subscribe_pattern(pattern)),
+        Some(pattern) => {
+            Pattern::new(pattern).and_then(|pattern| consumer.subscribe_pattern(pattern))
+        }
         None => consumer.subscribe(args.topics()),
     }
     .map_err(usage_error)?;
     Ok(consumer)
 }
 
-/// Checks that the cluster and the topics exist. A group member normally waits for them indefinitely, but with `-e` their absence is an
-/// error.
+/// Checks that the cluster and the topics exist. A group member normally waits for them
+/// indefinitely, but with `-e` their absence is an error.
 async fn check_topics(cluster: &Cluster, args: &ConsumeArgs) -> anyhow::Result<()> {
     let admin = client::admin(cluster, &args.properties.of(ClientKind::Admin), Scope::Requests)?;
     for (topic, described) in admin.describe_topics(BTreeSet::from_iter(args.topics())).await? {
@@ -122,7 +130,8 @@ struct Member {
     until: Option<StartAt>,
     /// `None` if the member commits nothing.
     commit_interval: Option<Duration>,
-    /// Whether partitions without records get an offset too. Otherwise a second run with `-o end` would skip the records in between.
+    /// Whether partitions without records get an offset too. Otherwise a second run with `-o end`
+    /// would skip the records in between.
     commits_start: bool,
     is_verbose: bool,
 }
@@ -135,7 +144,8 @@ struct MemberProgress {
     limits: BTreeMap<TopicPartition, i64>,
     /// The offsets after the records that were written out since the last commit.
     uncommitted: BTreeMap<TopicPartition, i64>,
-    /// The partitions whose start must still be committed. They have returned no records, so their position is that start.
+    /// The partitions whose start must still be committed. They have returned no records, so their
+    /// position is that start.
     unread: BTreeSet<TopicPartition>,
     /// The end of the last rebalance. `None` during a rebalance.
     assigned_at: Option<Instant>,
@@ -155,7 +165,8 @@ impl Member {
         let (mut checked_at, mut committed_at) = (Instant::now(), Instant::now());
         while !printer.is_done() {
             let polled = self.poll(consumer).await;
-            // The partitions would start at auto.offset.reset instead, and a commit would keep that start.
+            // The partitions would start at auto.offset.reset instead, and a commit would keep that
+            // start.
             self.progress
                 .lock()
                 .start_error
@@ -164,7 +175,8 @@ impl Member {
                 .context("cannot look up the start offset for -o")?;
             match polled {
                 Some(Ok(Some(records))) => {
-                    let partition = TopicPartition::new(Arc::clone(&records.topic), records.partition);
+                    let partition =
+                        TopicPartition::new(Arc::clone(&records.topic), records.partition);
                     self.progress.lock().note_first_records(&partition, &records);
                     let limit = self.limit(consumer, &partition).await?;
                     if records.next_offset >= limit {
@@ -202,13 +214,21 @@ impl Member {
     /// Moves the ends of `-e` back in the partitions whose logs have become shorter.
     async fn end_at_log_ends(&self, consumer: &GroupConsumer) -> milena::Result<()> {
         let positions = self.progress.lock().positions_before_lost_ends(&consumer.control());
-        let ended = at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
-        self.progress.lock().ends.extend(ended.into_iter().map(|(partition, end)| (partition, Some(end))));
+        let ended =
+            at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
+        self.progress
+            .lock()
+            .ends
+            .extend(ended.into_iter().map(|(partition, end)| (partition, Some(end))));
         Ok(())
     }
 
     /// Returns the offset before which `--until` ends a partition.
-    async fn limit(&self, consumer: &GroupConsumer, partition: &TopicPartition) -> milena::Result<i64> {
+    async fn limit(
+        &self,
+        consumer: &GroupConsumer,
+        partition: &TopicPartition,
+    ) -> milena::Result<i64> {
         let Some(until) = self.until else { return Ok(i64::MAX) };
         if !self.progress.lock().limits.contains_key(partition) {
             let found = consumer.offsets_for([(partition.clone(), until)]).await?;
@@ -217,8 +237,12 @@ impl Member {
         Ok(self.progress.lock().limits.get(partition).copied().unwrap_or(i64::MAX))
     }
 
-    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the caller must not commit or exit in the middle of it.
-    async fn poll(&self, consumer: &mut GroupConsumer) -> Option<milena::Result<Option<ConsumerRecords>>> {
+    /// Returns `None` after [`CHECK_INTERVAL`], but not while the listener runs: the caller must
+    /// not commit or exit in the middle of it.
+    async fn poll(
+        &self,
+        consumer: &mut GroupConsumer,
+    ) -> Option<milena::Result<Option<ConsumerRecords>>> {
         let mut poll = pin!(consumer.poll());
         loop {
             let polled = timeout(CHECK_INTERVAL, &mut poll).await.ok();
@@ -285,27 +309,39 @@ impl RebalanceListener for Member {
         } else if self.commits_start {
             self.progress.lock().unread.extend(partitions.iter().cloned());
         }
-        self.progress.lock().ends.extend(partitions.iter().map(|partition| (partition.clone(), None)));
+        self.progress
+            .lock()
+            .ends
+            .extend(partitions.iter().map(|partition| (partition.clone(), None)));
         self.progress.lock().assigned_at = Some(Instant::now());
         self.end_event("assigned", partitions);
         sought
     }
 
-    async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         self.progress.lock().is_in_listener = true;
         let committed = self.commit(control).await;
         self.release("revoked", partitions);
         committed
     }
 
-    async fn lost(&mut self, _: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn lost(
+        &mut self,
+        _: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         self.release("lost", partitions);
         Ok(())
     }
 }
 
 impl MemberProgress {
-    /// Keeps the start of a partition for a commit, in case its first records cannot be written out.
+    /// Keeps the start of a partition for a commit, in case its first records cannot be written
+    /// out.
     fn note_first_records(&mut self, partition: &TopicPartition, records: &ConsumerRecords) {
         if self.unread.remove(partition)
             && let Some(Ok(first)) = records.iter().next()
@@ -334,7 +370,8 @@ impl MemberProgress {
 
     /// Returns the positions of the partitions that have no lag, but have not reached their ends.
     fn positions_before_lost_ends(&self, control: &GroupControl) -> Offsets {
-        let without_lag = self.ends.iter().filter(|(partition, _)| control.lag(partition) == Some(0));
+        let without_lag =
+            self.ends.iter().filter(|(partition, _)| control.lag(partition) == Some(0));
         let positions = without_lag.filter_map(|(partition, end)| {
             let position = control.position(partition)?;
             (position < (*end)?).then(|| (partition.clone(), position))
@@ -344,7 +381,8 @@ impl MemberProgress {
 
     fn is_at_end(&mut self, control: &GroupControl) -> bool {
         if self.ends.is_empty() {
-            let has_timed_out = self.assigned_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);
+            let has_timed_out =
+                self.assigned_at.is_some_and(|at| at.elapsed() >= EMPTY_ASSIGNMENT_TIMEOUT);
             if has_timed_out {
                 say("the group has assigned no partitions to this member");
             }
@@ -363,8 +401,9 @@ impl MemberProgress {
 
 /// Prints an error after which the member can continue, and returns any other.
 pub(super) fn tolerate(error: milena::Error) -> milena::Result<()> {
-    let is_temporary = matches!(error.kind(), ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress)
-        || (error.is_retriable() && error.partition().is_none());
+    let is_temporary =
+        matches!(error.kind(), ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress)
+            || (error.is_retriable() && error.partition().is_none());
     if !is_temporary {
         return Err(error);
     }

@@ -1,7 +1,8 @@
 //! `milena consume`: records of topics, printed in order within each partition.
 //!
-//! Start with `standalone.rs`, which reads without a group. Members of a group also commit, and members of a
-//! share group acknowledge. All write to standard output through `printer.rs`, which asks `decoder.rs` for records with a schema.
+//! Start with `standalone.rs`, which reads without a group. Members of a group also commit, and
+//! members of a share group acknowledge. All write to standard output through `printer.rs`, which
+//! asks `decoder.rs` for records with a schema.
 
 mod decoder;
 mod log_end;
@@ -23,8 +24,11 @@ use crate::{Outcome, os, usage_error};
 
 pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<Outcome> {
     let format = args.format().map_err(usage_error)?;
-    let group =
-        args.group.as_deref().or_else(|| setting(global, args, "group.id")).filter(|group| !group.is_empty());
+    let group = args
+        .group
+        .as_deref()
+        .or_else(|| setting(global, args, "group.id"))
+        .filter(|group| !group.is_empty());
     match group {
         _ if args.share_group.is_some() => {
             if !matches!(args.offset, None | Some(StartAt::Beginning | StartAt::End)) {
@@ -35,7 +39,8 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
         }
         Some(group) if !args.partitions.is_empty() => {
             return Err(usage_error(format!(
-                "group {group} assigns the partitions: omit -p, or consume without a group with -g ''"
+                "group {group} assigns the partitions: omit -p, or consume without a group with \
+                 -g ''"
             )));
         }
         Some(group) if args.group.is_none() => {
@@ -45,10 +50,16 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
                 "its other members skip these records; -g '' joins no group",
             );
         }
-        None if args.pattern.is_some() => return Err(usage_error("--pattern needs a group: add -g GROUP")),
+        None if args.pattern.is_some() => {
+            return Err(usage_error("--pattern needs a group: add -g GROUP"));
+        }
         None => {
-            if let Some(key) =
-                args.properties.properties.iter().map(|setting| &setting.key).find(|key| needs_group(key))
+            if let Some(key) = args
+                .properties
+                .properties
+                .iter()
+                .map(|setting| &setting.key)
+                .find(|key| needs_group(key))
             {
                 return Err(usage_error(format!("`{key}` needs a group: add -g GROUP")));
             }
@@ -85,7 +96,9 @@ pub(crate) async fn run(global: &Global, args: &ConsumeArgs) -> anyhow::Result<O
     })
     .await;
     let has_failures = decoder.is_some_and(|decoder| decoder.report_failures());
-    outcome.map(|outcome| if has_failures && outcome == Outcome::Done { Outcome::Failed } else { outcome })
+    outcome.map(
+        |outcome| if has_failures && outcome == Outcome::Done { Outcome::Failed } else { outcome },
+    )
 }
 
 /// Returns the value of a setting in `-X` or `-F`.

@@ -25,8 +25,8 @@ pub(super) struct Printer<'a> {
     sink: Sink,
     /// The number of records that may still be printed. 0 if the output was closed.
     remaining: u64,
-    /// Ends the process if the printer is still running some time after a signal. That happens when a write blocks because the reader, such
-    /// as `less`, is not reading.
+    /// Ends the process if the printer is still running some time after a signal. That happens when
+    /// a write blocks because the reader, such as `less`, is not reading.
     watchdog: JoinHandle<()>,
 }
 
@@ -61,7 +61,8 @@ impl<'a> Printer<'a> {
         self.decoder.as_deref()
     }
 
-    /// Prints the records before the offset `end`. Calls `on_written` with each offset up to which all records are written out.
+    /// Prints the records before the offset `end`. Calls `on_written` with each offset up to which
+    /// all records are written out.
     pub(super) async fn print(
         &mut self,
         records: &ConsumerRecords,
@@ -75,7 +76,8 @@ impl<'a> Printer<'a> {
                 next_offset = record.offset;
                 break;
             }
-            is_open = (self.decoder.is_none() || self.decode(&record, || on_written(record.offset)).await?)
+            is_open = (self.decoder.is_none()
+                || self.decode(&record, || on_written(record.offset)).await?)
                 && self.write(&record)?;
         }
         if self.flush(is_open)? {
@@ -86,14 +88,17 @@ impl<'a> Printer<'a> {
 
     /// Prints records of a share group. Accepts those that are certainly written out.
     pub(super) async fn print_shared(&mut self, records: &[ShareRecord]) -> anyhow::Result<()> {
-        let wanted = &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
-        let registry_timeout = self.decoder().map(|decoder| decoder.registry_timeout).unwrap_or_default();
+        let wanted =
+            &records[..records.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX))];
+        let registry_timeout =
+            self.decoder().map(|decoder| decoder.registry_timeout).unwrap_or_default();
         let (mut accepted, mut is_open) = (0, true);
         for (index, record) in wanted.iter().enumerate() {
             let before_wait = || {
                 wanted[accepted..index].iter().for_each(ShareRecord::accept);
                 accepted = index;
-                // Keep the remaining records locked, because an expired lock would cost each of them a delivery attempt.
+                // Keep the remaining records locked, because an expired lock would cost each of
+                // them a delivery attempt.
                 records[index..].iter().for_each(|record| record.keep_locked(registry_timeout));
             };
             is_open = is_open && self.decode(record, before_wait).await? && self.write(record)?;
@@ -106,8 +111,13 @@ impl<'a> Printer<'a> {
 
     /// Decodes a record for [`write`](Self::write). Returns whether the output is still open.
     ///
-    /// The command may end while it waits for the registry. So before a wait, this writes the earlier records out and calls `before_wait`.
-    async fn decode(&mut self, record: &ConsumerRecord, before_wait: impl FnOnce()) -> anyhow::Result<bool> {
+    /// The command may end while it waits for the registry. So before a wait, this writes the
+    /// earlier records out and calls `before_wait`.
+    async fn decode(
+        &mut self,
+        record: &ConsumerRecord,
+        before_wait: impl FnOnce(),
+    ) -> anyhow::Result<bool> {
         let Some(decoder) = &mut self.decoder else { return Ok(true) };
         let mut decode = pin!(decoder.decode(record, &mut self.decoded));
         let first_try = poll_fn(|context| Poll::Ready(decode.as_mut().poll(context))).await;

@@ -1,4 +1,5 @@
-//! Reads as a member of a share group. It accepts only the records that it has written out; the close releases the others.
+//! Reads as a member of a share group. It accepts only the records that it has written out; the
+//! close releases the others.
 
 use std::time::{Duration, Instant};
 
@@ -21,12 +22,14 @@ use crate::settings::Property;
 use crate::signals::Stop;
 use crate::{Outcome, say, usage_error};
 
-/// How often the member reports failed acknowledgements, and checks whether `-e` has reached the end.
+/// How often the member reports failed acknowledgements, and checks whether `-e` has reached the
+/// end.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How long `-e` waits for records of a partition without a start offset. Kafka reports none before the first acknowledgement.
+/// How long `-e` waits for records of a partition without a start offset. Kafka reports none before
+/// the first acknowledgement.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the start waits to learn whether the group exists. The member does not poll in that time, so it cannot warn of a missing
-/// coordinator.
+/// How long the start waits to learn whether the group exists. The member does not poll in that
+/// time, so it cannot warn of a missing coordinator.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of max.poll.records.
 const POLL_RECORDS_MAX: u64 = 500;
@@ -40,7 +43,8 @@ pub(super) async fn consume(
     printer: Printer<'_>,
     stop: &Stop,
 ) -> anyhow::Result<Outcome> {
-    // Wait for the registry before fetching, because a run that fetches records and then fails uses up one of their delivery attempts.
+    // Wait for the registry before fetching, because a run that fetches records and then fails uses
+    // up one of their delivery attempts.
     if let Some(decoder) = printer.decoder() {
         tokio::select! {
             ready = decoder.wait_for_registry(args.topics()) => ready?,
@@ -69,18 +73,22 @@ fn subscribe(
     args: &ConsumeArgs,
     registry_timeout: Option<Duration>,
 ) -> anyhow::Result<ShareConsumer> {
-    // Fetch no more than requested, because a record that is locked but not printed loses one of its delivery attempts.
+    // Fetch no more than requested, because a record that is locked but not printed loses one of
+    // its delivery attempts.
     let limit = args.count.map(|count| count.clamp(1, POLL_RECORDS_MAX).to_string());
-    let defaults = limit
-        .iter()
-        .flat_map(|limit| [("share.acquire.mode", "record_limit"), ("max.poll.records", limit.as_str())]);
+    let defaults = limit.iter().flat_map(|limit| {
+        [("share.acquire.mode", "record_limit"), ("max.poll.records", limit.as_str())]
+    });
     // Extend the poll interval, because the member does not poll while it waits for the registry.
     let interval = registry_timeout
         .map(|timeout| (timeout + POLL_INTERVAL_MAX).as_millis().min(i32::MAX as u128).to_string());
-    let defaults = defaults.chain(interval.as_deref().map(|interval| ("max.poll.interval.ms", interval)));
+    let defaults =
+        defaults.chain(interval.as_deref().map(|interval| ("max.poll.interval.ms", interval)));
     let mut overrides = args.properties.properties.clone();
-    overrides
-        .extend([Property::new("group.id", group), Property::new("share.acknowledgement.mode", "explicit")]);
+    overrides.extend([
+        Property::new("group.id", group),
+        Property::new("share.acknowledgement.mode", "explicit"),
+    ]);
     let mut consumer = client::share_consumer(cluster, &defaults.collect::<Vec<_>>(), &overrides)?;
     consumer.subscribe(args.topics()).map_err(usage_error)?;
     Ok(consumer)
@@ -93,7 +101,11 @@ struct ShareMember<'a> {
 }
 
 impl ShareMember<'_> {
-    async fn read(&self, consumer: &mut ShareConsumer, mut printer: Printer<'_>) -> anyhow::Result<()> {
+    async fn read(
+        &self,
+        consumer: &mut ShareConsumer,
+        mut printer: Printer<'_>,
+    ) -> anyhow::Result<()> {
         let ends = if self.args.exits_at_end() { Some(self.end_offsets().await?) } else { None };
         self.prepare_start().await?;
         let (mut checked_at, mut printed_at) = (Instant::now(), Instant::now());
@@ -120,25 +132,32 @@ impl ShareMember<'_> {
         Ok(())
     }
 
-    /// Applies `-o` to the group. Explains why a new group, or a group that has already started, prints no old records.
+    /// Applies `-o` to the group. Explains why a new group, or a group that has already started,
+    /// prints no old records.
     async fn prepare_start(&self) -> anyhow::Result<()> {
         let Self { admin, group, args } = self;
-        let describing =
-            async { admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one) };
+        let describing = async {
+            admin.describe_share_groups([group]).await.and_then(milena::admin::PerItem::one)
+        };
         let described = timeout(DESCRIBE_TIMEOUT, describing).await;
         let topics = args.topics().join(" -t ");
         let advice = format!(
-            "to read all records, stop its members and run `milena groups reset {group} -t {topics} --to-earliest`"
+            "to read all records, stop its members and run `milena groups reset {group} -t \
+             {topics} --to-earliest`"
         );
         match (args.offset, described) {
-            (None, Ok(Err(error))) if error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND) => {
+            (None, Ok(Err(error)))
+                if error.code() == Some(milena::ErrorCode::GROUP_ID_NOT_FOUND) =>
+            {
                 say(&format!(
-                    "a new share group reads only new records, unless its share.auto.offset.reset is set; {advice}"
+                    "a new share group reads only new records, unless its share.auto.offset.reset \
+                     is set; {advice}"
                 ));
             }
             (Some(StartAt::Beginning), Ok(Ok(_))) => {
                 say(&format!(
-                    "share group {group} exists, so -o applies only to partitions that it has not started; {advice}"
+                    "share group {group} exists, so -o applies only to partitions that it has not \
+                     started; {advice}"
                 ));
             }
             _ => {}
@@ -148,13 +167,17 @@ impl ShareMember<'_> {
         let change = ConfigAlteration::new(ConfigResource::Group((*group).to_owned()))
             .set("share.auto.offset.reset", reset);
         let changed = admin.incremental_alter_configs([change]).await?.one();
-        changed.with_context(|| format!("cannot set share.auto.offset.reset of group {group} for -o"))
+        changed
+            .with_context(|| format!("cannot set share.auto.offset.reset of group {group} for -o"))
     }
 
     /// Returns the ends of the partitions that have records.
     async fn end_offsets(&self) -> anyhow::Result<Offsets> {
-        let topics =
-            self.args.topics().iter().map(|topic| TopicSelector { topic: topic.clone(), partitions: None });
+        let topics = self
+            .args
+            .topics()
+            .iter()
+            .map(|topic| TopicSelector { topic: topic.clone(), partitions: None });
         let partitions = select_partitions(&self.admin, &topics.collect::<Vec<_>>()).await?;
         let logs = log_ranges(&self.admin, &partitions).await?;
         Ok(partitions
@@ -170,13 +193,16 @@ impl ShareMember<'_> {
         let starts = self.admin.list_share_group_offsets([self.group]).await?.one()?;
         let is_idle = printed_at.elapsed() >= IDLE_TIMEOUT;
         let is_at_end = ends.iter().all(|(partition, end)| {
-            starts.get(partition).map_or(is_idle, |start| start.start_offset >= *end || start.lag == Some(0))
+            starts
+                .get(partition)
+                .map_or(is_idle, |start| start.start_offset >= *end || start.lag == Some(0))
         });
         let unknown: Vec<_> =
             ends.keys().filter(|partition| !starts.contains_key(*partition)).cloned().collect();
         if is_at_end && !unknown.is_empty() {
             say(&format!(
-                "no records for {} s, and the group has no offset in {}: it starts at their end, or their leaders deliver nothing",
+                "no records for {} s, and the group has no offset in {}: it starts at their end, \
+                 or their leaders deliver nothing",
                 IDLE_TIMEOUT.as_secs(),
                 partition_list(&unknown)
             ));

@@ -31,19 +31,25 @@ pub(super) async fn consume(
     let starts = starts(&consumer, args).await?;
     // The partitions that are still being read, with the offsets at which to stop.
     let mut ends = if args.exits_at_end() {
-        consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), StartAt::End))).await?
+        consumer
+            .offsets_for(starts.keys().map(|partition| (partition.clone(), StartAt::End)))
+            .await?
     } else {
         starts.keys().map(|partition| (partition.clone(), i64::MAX)).collect()
     };
     if let Some(until) = args.until {
-        let limits = consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), until))).await?;
+        let limits =
+            consumer.offsets_for(starts.keys().map(|partition| (partition.clone(), until))).await?;
         for ((end, limit), start) in ends.values_mut().zip(limits.values()).zip(starts.values()) {
             *end = (*end).min(*limit.max(start));
         }
     }
-    // Skip the partitions with nothing to read. One whose requested offset is beyond its end stays, so that its error is reported.
+    // Skip the partitions with nothing to read. One whose requested offset is beyond its end stays,
+    // so that its error is reported.
     ends.retain(|partition, end| starts.get(partition) != Some(end));
-    consumer.assign(ends.keys().map(|partition| (partition.clone(), StartAt::Offset(starts[partition]))))?;
+    consumer.assign(
+        ends.keys().map(|partition| (partition.clone(), StartAt::Offset(starts[partition]))),
+    )?;
     let mut outcome = Outcome::Done;
     while !printer.is_done() && !ends.is_empty() {
         let Ok(polled) = timeout(IDLE_TIMEOUT, consumer.poll()).await else {
@@ -64,8 +70,10 @@ pub(super) async fn consume(
             }
             Ok(None) => break,
             Err(error) => {
-                let failed =
-                    error.topic().zip(error.partition()).filter(|_| error.kind() != ErrorKind::UnknownTopic);
+                let failed = error
+                    .topic()
+                    .zip(error.partition())
+                    .filter(|_| error.kind() != ErrorKind::UnknownTopic);
                 let Some((topic, partition)) = failed else { return Err(error.into()) };
                 // Continue with the other partitions.
                 say(&for_command(&error));
@@ -82,8 +90,9 @@ pub(super) async fn consume(
 async fn end_at_log_ends(consumer: &Consumer, ends: &mut Offsets) -> milena::Result<()> {
     let control = consumer.control();
     let without_lag = ends.keys().filter(|partition| control.lag(partition) == Some(0));
-    let positions: Offsets =
-        without_lag.filter_map(|partition| Some((partition.clone(), control.position(partition)?))).collect();
+    let positions: Offsets = without_lag
+        .filter_map(|partition| Some((partition.clone(), control.position(partition)?)))
+        .collect();
     let ended = at_log_end(positions, async |wanted| consumer.offsets_for(wanted).await).await?;
     for partition in ended.keys() {
         ends.remove(partition);
@@ -93,14 +102,22 @@ async fn end_at_log_ends(consumer: &Consumer, ends: &mut Offsets) -> milena::Res
 }
 
 /// The offsets to start from, by partition.
-async fn starts(consumer: &Consumer, args: &ConsumeArgs) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
+async fn starts(
+    consumer: &Consumer,
+    args: &ConsumeArgs,
+) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
     let start = args.offset.unwrap_or(StartAt::Beginning);
     let mut wanted = BTreeMap::new();
     for topic in args.topics() {
-        let known = consumer.partitions_for(topic).await.map_err(|error| topic_error(topic, error))?;
+        let known =
+            consumer.partitions_for(topic).await.map_err(|error| topic_error(topic, error))?;
         let known: Vec<i32> = known.iter().map(|known| known.partition).collect();
-        if let Some(partition) = args.partitions.iter().find(|partition| !known.contains(partition)) {
-            bail!("topic {topic} has no partition {partition}: it has the partitions [0, {})", known.len());
+        if let Some(partition) = args.partitions.iter().find(|partition| !known.contains(partition))
+        {
+            bail!(
+                "topic {topic} has no partition {partition}: it has the partitions [0, {})",
+                known.len()
+            );
         }
         let ids = if args.partitions.is_empty() { &known } else { &args.partitions };
         wanted.extend(ids.iter().map(|id| (TopicPartition::new(topic.as_str(), *id), start)));

@@ -8,8 +8,8 @@ use milena_broker::scenario::Scenario;
 use milena_broker::status::BrokerState;
 use milena_broker::{ClusterError, EmbeddedCluster};
 use milena_control::{
-    BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker, ReportedClient,
-    ReportedPartition, WatchedCluster,
+    BegunFault, ClusterStatus, Command, ControlError, ControlErrorKind, ReportedBroker,
+    ReportedClient, ReportedPartition, WatchedCluster,
 };
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -26,12 +26,13 @@ const MAX_WATCHED_PARTITIONS: i32 = 100;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Longer durations are clamped to this value, because adding them to the current time could overflow.
+/// Longer durations are clamped to this value, because adding them to the current time could
+/// overflow.
 const MAX_DURATION: Duration = Duration::from_hours(24 * 365);
 /// The hint for `fsync-fails` if the brokers do not use fsync.
-const NO_FSYNC: &str = "the brokers run with --fsync os, which never syncs before it acknowledges: the fault shows \
-                        only when a segment is full or a broker stops; start them with --fsync every-batch, or \
-                        interval=MS, to see it";
+const NO_FSYNC: &str = "the brokers run with --fsync os, which never syncs before it \
+    acknowledges: the fault shows only when a segment is full or a broker stops; start them with \
+    --fsync every-batch, or interval=MS, to see it";
 
 /// The fields of a successful response, as an object.
 pub(super) type ControlResult = Result<Value, ControlError>;
@@ -41,8 +42,8 @@ pub(crate) struct Executor {
     cluster: Weak<EmbeddedCluster>,
     fsync: FsyncPolicy,
     journal: Mutex<FaultJournal>,
-    /// Has a receiver for each fault that is being applied, and so is not in the journal yet. Applying a fault can take a while, for
-    /// example for a clean shutdown.
+    /// Has a receiver for each fault that is being applied, and so is not in the journal yet.
+    /// Applying a fault can take a while, for example for a clean shutdown.
     beginning_faults: watch::Sender<()>,
 }
 
@@ -61,7 +62,11 @@ impl Executor {
     }
 
     /// Runs a command. With `for_ms`, its fault ends after that time.
-    pub(super) async fn execute(self: Arc<Self>, command: Command, for_ms: Option<u64>) -> ControlResult {
+    pub(super) async fn execute(
+        self: Arc<Self>,
+        command: Command,
+        for_ms: Option<u64>,
+    ) -> ControlResult {
         let cluster = &*self.cluster()?;
         match command {
             Command::Status {} => {
@@ -69,8 +74,9 @@ impl Executor {
                 Ok(json!(ClusterStatus { brokers: brokers(cluster), faults }))
             }
             Command::Play { ref scenario, ref topic, seed, hold_ms, timeout_ms } => {
-                let scenario =
-                    scenario.parse::<Scenario>().map_err(|error| ControlError::invalid(error.to_string()))?;
+                let scenario = scenario
+                    .parse::<Scenario>()
+                    .map_err(|error| ControlError::invalid(error.to_string()))?;
                 let mut play = cluster.play(scenario, topic.as_deref());
                 if let Some(seed) = seed {
                     play = play.seed(seed);
@@ -113,7 +119,15 @@ impl Executor {
                 self.restart_due_brokers().await.map(|()| json!({}))
             }
             Command::WaitForLeader { topic, partition, other_than, in_sync, timeout_ms } => {
-                wait_for_leader(cluster, &topic, partition, other_than, in_sync, timeout(timeout_ms)).await
+                wait_for_leader(
+                    cluster,
+                    &topic,
+                    partition,
+                    other_than,
+                    in_sync,
+                    timeout(timeout_ms),
+                )
+                .await
             }
             fault if fault.is_fault() => self.begin_fault(cluster, fault, for_ms).await,
             other => call(cluster, other).await.map_err(control_error),
@@ -130,7 +144,8 @@ impl Executor {
         let _beginning = self.beginning_faults.subscribe();
         let began_at = now_ms();
         let guard = apply(cluster, &command).await?;
-        let is_unseen = self.fsync == FsyncPolicy::Os && matches!(command, Command::FsyncFails { .. });
+        let is_unseen =
+            self.fsync == FsyncPolicy::Os && matches!(command, Command::FsyncFails { .. });
         cluster.reset_client_silences();
         let fault = self.journal.lock().begin(command, guard, began_at, for_ms);
         if let Some(millis) = for_ms {
@@ -151,12 +166,15 @@ impl Executor {
     }
 
     async fn end_fault(&self, handle: u64) -> Result<(), ControlError> {
-        let Some(remedy) = self.journal.lock().end(handle)? else { return self.restart_due_brokers().await };
+        let Some(remedy) = self.journal.lock().end(handle)? else {
+            return self.restart_due_brokers().await;
+        };
         self.remedy(&*self.cluster()?, &remedy).await
     }
 
     async fn end_test(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
-        // A test can time out while its last fault begins. If other faults keep that one from finishing, they must still end.
+        // A test can time out while its last fault begins. If other faults keep that one from
+        // finishing, they must still end.
         if !self.beginning_faults.is_closed() {
             let _ = tokio::time::timeout(WAIT_TIMEOUT, self.beginning_faults.closed()).await;
         }
@@ -165,7 +183,8 @@ impl Executor {
             scenario.send_replace(());
             scenario.closed().await;
         }
-        // A fault that cannot end must not keep the others active. It is not an error if its timer or a scenario has ended it meanwhile.
+        // A fault that cannot end must not keep the others active. It is not an error if its timer
+        // or a scenario has ended it meanwhile.
         let mut outcome = Ok(());
         for handle in cleanup.faults {
             if self.end_fault(handle).await.is_err() {
@@ -176,7 +195,8 @@ impl Executor {
         if !cleanup.scenarios.is_empty() {
             self.revive_brokers(cluster).await?;
         }
-        // With a fault from before the test, such as a killed broker, the cluster may never recover, so do not wait for it.
+        // With a fault from before the test, such as a killed broker, the cluster may never
+        // recover, so do not wait for it.
         if self.journal.lock().has_active(|_| true) {
             return Ok(());
         }
@@ -184,7 +204,8 @@ impl Executor {
         cluster.wait(what, EmbeddedCluster::is_recovered).await.map_err(control_error)
     }
 
-    /// Restarts and resumes the brokers that a cancelled scenario has left behind. These are the ones that no fault explains.
+    /// Restarts and resumes the brokers that a cancelled scenario has left behind. These are the
+    /// ones that no fault explains.
     async fn revive_brokers(&self, cluster: &EmbeddedCluster) -> Result<(), ControlError> {
         for broker in cluster.status() {
             let remedy = match broker.state {
@@ -207,10 +228,16 @@ impl Executor {
         Ok(())
     }
 
-    async fn remedy(&self, cluster: &EmbeddedCluster, command: &Command) -> Result<(), ControlError> {
+    async fn remedy(
+        &self,
+        cluster: &EmbeddedCluster,
+        command: &Command,
+    ) -> Result<(), ControlError> {
         let applied = apply(cluster, command).await;
-        // A scenario may have restarted the broker. The `kill` fault has then ended, even though our own restart fails.
-        let is_running = matches!(command, Command::Restart { broker } if cluster.running().contains(broker));
+        // A scenario may have restarted the broker. The `kill` fault has then ended, even though
+        // our own restart fails.
+        let is_running =
+            matches!(command, Command::Restart { broker } if cluster.running().contains(broker));
         if applied.is_ok() || is_running {
             self.journal.lock().end_by(command);
         }
@@ -218,7 +245,10 @@ impl Executor {
     }
 
     /// Returns a value that changes with the faults, and with the leaders and ISRs of `topic`.
-    pub(super) fn fingerprint(&self, topic: &str) -> Result<(u64, Vec<ReportedPartition>), ControlError> {
+    pub(super) fn fingerprint(
+        &self,
+        topic: &str,
+    ) -> Result<(u64, Vec<ReportedPartition>), ControlError> {
         let partitions = watched_partitions(&*self.cluster()?, topic);
         Ok((self.journal.lock().version(), partitions))
     }
@@ -248,13 +278,20 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
             cluster.start_journal();
             json!({})
         }
-        Command::ExpireClient { client_id } => json!({ "members": cluster.expire_client(&client_id).await? }),
+        Command::ExpireClient { client_id } => {
+            json!({ "members": cluster.expire_client(&client_id).await? })
+        }
         Command::CreateTopic { topic, partitions, replicas, settings } => {
             let settings: Vec<_> =
                 settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
             // −1 stands for the broker's default.
             cluster
-                .create_topic_with(&topic, partitions.unwrap_or(-1), replicas.unwrap_or(-1), &settings)
+                .create_topic_with(
+                    &topic,
+                    partitions.unwrap_or(-1),
+                    replicas.unwrap_or(-1),
+                    &settings,
+                )
                 .await?;
             json!({})
         }
@@ -263,12 +300,15 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
             json!({})
         }
         Command::Leaders { topic } => {
-            let count =
-                cluster.partition_count(&topic).ok_or_else(|| ClusterError::UnknownTopic(topic.clone()))?;
+            let count = cluster
+                .partition_count(&topic)
+                .ok_or_else(|| ClusterError::UnknownTopic(topic.clone()))?;
             json!({ "partitions": partitions(cluster, &topic, count) })
         }
         Command::Produce { topic, records } => records::produce(cluster, &topic, records).await?,
-        Command::Records { topic, uncommitted: true } => records::to_result(&cluster.records(&topic).await?),
+        Command::Records { topic, uncommitted: true } => {
+            records::to_result(&cluster.records(&topic).await?)
+        }
         Command::Records { topic, uncommitted: false } => {
             records::to_result(&cluster.committed_records(&topic).await?)
         }
@@ -276,9 +316,9 @@ async fn call(cluster: &EmbeddedCluster, command: Command) -> Result<Value, Clus
         Command::Group { group } => json!({ "group": cluster.group(&group).await? }),
         Command::Clients {} => json!({ "clients": clients(cluster) }),
         Command::Metrics {} => json!({ "text": cluster.metrics().await.to_prometheus() }),
-        Command::WaitForRecords { topic, count, timeout_ms } => {
-            records::to_result(&cluster.wait_for_records(&topic, count).timeout(timeout(timeout_ms)).await?)
-        }
+        Command::WaitForRecords { topic, count, timeout_ms } => records::to_result(
+            &cluster.wait_for_records(&topic, count).timeout(timeout(timeout_ms)).await?,
+        ),
         Command::WaitForGroup { group, members, caught_up, timeout_ms } => {
             let mut wait = cluster.wait_for_group(&group).timeout(timeout(timeout_ms));
             if let Some(count) = members {
@@ -298,8 +338,11 @@ async fn report(
 ) -> ControlResult {
     let mut request = cluster.report();
     for pair in expect_keys {
-        let expected =
-            || ControlError::invalid(format!("expected two topics, such as orders:invoices, not `{pair}`"));
+        let expected = || {
+            ControlError::invalid(format!(
+                "expected two topics, such as orders:invoices, not `{pair}`"
+            ))
+        };
         let (input, output) = pair.split_once(':').ok_or_else(expected)?;
         request = request.expect_keys(input, output);
     }
@@ -341,14 +384,19 @@ async fn wait_for_leader(
             ];
             let state = match (cluster.partition_count(topic), found.leader) {
                 (None, _) => "the topic does not exist".to_owned(),
-                (Some(count), _) if !(0..count).contains(&id) => format!("the topic has {count} partitions"),
+                (Some(count), _) if !(0..count).contains(&id) => {
+                    format!("the topic has {count} partitions")
+                }
                 (_, None) => "it has no leader".to_owned(),
                 _ if !down.is_empty() => format!("its in-sync replicas {down:?} are down"),
-                (_, Some(leader)) => format!("broker {leader} leads it, and {:?} are in sync", found.isr),
+                (_, Some(leader)) => {
+                    format!("broker {leader} leads it, and {:?} are in sync", found.isr)
+                }
             };
             let wanted: String = wanted.into_iter().flatten().collect();
-            let reason =
-                format!("timed out after {timeout:?} waiting for a leader of {topic}-{id}{wanted}: {state}");
+            let reason = format!(
+                "timed out after {timeout:?} waiting for a leader of {topic}-{id}{wanted}: {state}"
+            );
             return Err(ControlError::new(ControlErrorKind::TimedOut, reason));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -372,7 +420,11 @@ fn partitions(cluster: &EmbeddedCluster, topic: &str, count: i32) -> Vec<Reporte
 }
 
 fn watched_partitions(cluster: &EmbeddedCluster, topic: &str) -> Vec<ReportedPartition> {
-    partitions(cluster, topic, cluster.partition_count(topic).unwrap_or(0).min(MAX_WATCHED_PARTITIONS))
+    partitions(
+        cluster,
+        topic,
+        cluster.partition_count(topic).unwrap_or(0).min(MAX_WATCHED_PARTITIONS),
+    )
 }
 
 fn clients(cluster: &EmbeddedCluster) -> Vec<ReportedClient> {

@@ -45,6 +45,11 @@ fn settings(cluster: &EmbeddedCluster, user: &str, java: &ClientProperties) -> C
     }
 }
 
-fn owned<'a>(settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> BTreeMap<String, String> {
-    settings.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))).collect()
+fn owned<'a>(
+    settings: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
+) -> BTreeMap<String, String> {
+    settings
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned())))
+        .collect()
 }

@@ -53,7 +53,9 @@ impl FaultJournal {
         if self.entries.iter().filter(|entry| entry.is_active()).count() < MAX_ACTIVE {
             return Ok(());
         }
-        Err(ControlError::failed(format!("{MAX_ACTIVE} faults are active: end some of them, or heal")))
+        Err(ControlError::failed(format!(
+            "{MAX_ACTIVE} faults are active: end some of them, or heal"
+        )))
     }
 
     /// Adds a fault, and returns its handle.
@@ -65,8 +67,12 @@ impl FaultJournal {
         for_ms: Option<u64>,
     ) -> u64 {
         self.end_by(&command);
-        let mut surplus =
-            self.entries.iter().filter(|entry| !entry.is_active()).count().saturating_sub(MAX_ENDED);
+        let mut surplus = self
+            .entries
+            .iter()
+            .filter(|entry| !entry.is_active())
+            .count()
+            .saturating_sub(MAX_ENDED);
         self.entries.retain(|entry| {
             let is_removed = surplus > 0 && !entry.is_active();
             surplus -= usize::from(is_removed);
@@ -74,13 +80,20 @@ impl FaultJournal {
         });
         self.version += 1;
         self.last_handle += 1;
-        let fault =
-            ReportedFault { fault: self.last_handle, command, began_at, ended_at: None, for_ms, hits: None };
+        let fault = ReportedFault {
+            fault: self.last_handle,
+            command,
+            began_at,
+            ended_at: None,
+            for_ms,
+            hits: None,
+        };
         self.entries.push(JournalEntry { fault, guard, awaits_restart: false, cancel: None });
         self.last_handle
     }
 
-    /// Adds a scenario. Returns its handle, and a receiver that changes if the scenario is cancelled.
+    /// Adds a scenario. Returns its handle, and a receiver that changes if the scenario is
+    /// cancelled.
     pub(super) fn begin_scenario(&mut self, command: Command) -> (u64, watch::Receiver<()>) {
         let handle = self.begin(command, None, now_ms(), None);
         let (cancel, cancelled) = watch::channel(());
@@ -97,16 +110,20 @@ impl FaultJournal {
 
     /// Returns `None` if the test has started no fault, or if another test still runs.
     ///
-    /// A fault does not say which test has started it. So tests that overlap count as one: otherwise a short test would restart the
-    /// broker that a longer one has just killed, and the longer one would pass without having met its fault.
+    /// A fault does not say which test has started it. So tests that overlap count as one:
+    /// otherwise a short test would restart the broker that a longer one has just killed, and the
+    /// longer one would pass without having met its fault.
     pub(super) fn end_test(&mut self) -> Option<TestCleanup> {
         self.running_tests = self.running_tests.saturating_sub(1);
         if self.running_tests > 0 || self.last_handle == self.last_handle_before_tests {
             return None;
         }
         let before = std::mem::replace(&mut self.last_handle_before_tests, self.last_handle);
-        let mut left: Vec<_> =
-            self.entries.iter().filter(|entry| entry.is_active() && entry.fault.fault > before).collect();
+        let mut left: Vec<_> = self
+            .entries
+            .iter()
+            .filter(|entry| entry.is_active() && entry.fault.fault > before)
+            .collect();
         // Restarts come last, because a broker cannot start on a broken disk.
         left.sort_by_key(|entry| entry.guard.is_none());
         let mut cleanup = TestCleanup::default();
@@ -134,24 +151,34 @@ impl FaultJournal {
         self.end_where(|fault| is_ended_by(&fault.command, command));
     }
 
-    /// Ends one fault. If that needs a command, returns the command instead. A fault that has ended is not an error.
+    /// Ends one fault. If that needs a command, returns the command instead. A fault that has ended
+    /// is not an error.
     pub(super) fn end(&mut self, handle: u64) -> Result<Option<Command>, ControlError> {
         if !(1..=self.last_handle).contains(&handle) {
-            return Err(ControlError::failed(format!("unknown fault {handle}: `status` lists the faults")));
+            return Err(ControlError::failed(format!(
+                "unknown fault {handle}: `status` lists the faults"
+            )));
         }
-        let active = || self.entries.iter().filter(|entry| entry.is_active()).map(|entry| &entry.fault);
+        let active =
+            || self.entries.iter().filter(|entry| entry.is_active()).map(|entry| &entry.fault);
         let Some(fault) = active().find(|fault| fault.fault == handle) else { return Ok(None) };
         let is_alone = active().filter(|other| other.command == fault.command).count() == 1;
         match fault.command {
-            Command::Kill { broker } | Command::Stop { broker } if self.is_in_black_hole(broker) => {
+            Command::Kill { broker } | Command::Stop { broker }
+                if self.is_in_black_hole(broker) =>
+            {
                 for entry in &mut self.entries {
                     entry.awaits_restart |= entry.fault.fault == handle;
                 }
                 Ok(None)
             }
-            Command::Kill { broker } | Command::Stop { broker } => Ok(Some(Command::Restart { broker })),
+            Command::Kill { broker } | Command::Stop { broker } => {
+                Ok(Some(Command::Restart { broker }))
+            }
             Command::Pause { broker } if is_alone => Ok(Some(Command::Resume { broker })),
-            Command::Play { .. } => Err(ControlError::failed("a scenario ends by itself: wait for it")),
+            Command::Play { .. } => {
+                Err(ControlError::failed("a scenario ends by itself: wait for it"))
+            }
             _ => {
                 self.mark_ended(handle);
                 Ok(None)
@@ -198,7 +225,9 @@ impl FaultJournal {
     }
 
     fn end_where(&mut self, has_ended: impl Fn(&ReportedFault) -> bool) {
-        for entry in self.entries.iter_mut().filter(|entry| entry.is_active() && has_ended(&entry.fault)) {
+        for entry in
+            self.entries.iter_mut().filter(|entry| entry.is_active() && has_ended(&entry.fault))
+        {
             entry.fault.hits = entry.guard.take().and_then(|guard| guard.hits());
             entry.fault.ended_at = Some(now_ms());
             self.version += 1;
@@ -207,12 +236,14 @@ impl FaultJournal {
 }
 
 fn is_ended_by(fault: &Command, command: &Command) -> bool {
-    let heals =
-        |id: Option<i32>| matches!(command, Command::Heal { broker } if broker.is_none() || *broker == id);
+    let heals = |id: Option<i32>| matches!(command, Command::Heal { broker } if broker.is_none() || *broker == id);
     match *fault {
-        Command::Kill { broker } | Command::Stop { broker } => *command == Command::Restart { broker },
+        Command::Kill { broker } | Command::Stop { broker } => {
+            *command == Command::Restart { broker }
+        }
         Command::Pause { broker } => {
-            [Command::Resume { broker }, Command::Kill { broker }, Command::Stop { broker }].contains(command)
+            [Command::Resume { broker }, Command::Kill { broker }, Command::Stop { broker }]
+                .contains(command)
         }
         Command::Partition { a, b, .. } => {
             heals(Some(a))

@@ -29,7 +29,8 @@ impl<R: AsyncRead + Unpin> LineReader<R> {
             let buffer = self.input.fill_buf().await?;
             let (is_at_end, line_break) = (buffer.is_empty(), memchr::memchr(b'\n', buffer));
             let length = line_break.unwrap_or(buffer.len());
-            self.line.extend_from_slice(&buffer[..length.min(self.max_bytes + 1 - self.line.len())]);
+            self.line
+                .extend_from_slice(&buffer[..length.min(self.max_bytes + 1 - self.line.len())]);
             self.input.consume(line_break.map_or(length, |at| at + 1));
             if line_break.is_none() && !is_at_end {
                 continue;

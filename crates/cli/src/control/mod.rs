@@ -1,7 +1,9 @@
-//! The cluster's side of the control protocol. The crate `milena-control` has the messages, and docs/control.md describes them.
+//! The cluster's side of the control protocol. The crate `milena-control` has the messages, and
+//! docs/control.md describes them.
 //!
-//! Start with `session.rs`, which serves the lines of one connection: of the standard streams ([`serve_stdio`]), or of the control port
-//! ([`ControlServer`]). All sessions of a cluster share one [`Executor`], so each of them can end the faults of the others.
+//! Start with `session.rs`, which serves the lines of one connection: of the standard streams
+//! ([`serve_stdio`]), or of the control port ([`ControlServer`]). All sessions of a cluster share
+//! one [`Executor`], so each of them can end the faults of the others.
 
 mod executor;
 mod faults;

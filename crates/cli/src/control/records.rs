@@ -7,17 +7,21 @@ use milena_broker::{ClusterError, EmbeddedCluster, NewRecord, StoredRecord};
 use milena_control::{Base64, ControlHeader, ControlRecord};
 use serde_json::{Value, json};
 
-/// Writes the records, and returns their places in the same order. After an error, some partitions may have their records.
+/// Writes the records, and returns their places in the same order. After an error, some partitions
+/// may have their records.
 pub(super) async fn produce(
     cluster: &EmbeddedCluster,
     topic: &str,
     records: Vec<ControlRecord>,
 ) -> Result<Value, ClusterError> {
-    let count = cluster.partition_count(topic).ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
+    let count = cluster
+        .partition_count(topic)
+        .ok_or_else(|| ClusterError::UnknownTopic(topic.to_owned()))?;
     let (mut batches, mut places) = (BTreeMap::<i32, Vec<NewRecord>>::new(), Vec::new());
     for (record, in_turn) in records.into_iter().zip((0..count).cycle()) {
         let of_key = |key: &Base64| partition_for_key(&key.0, count.try_into().unwrap_or(1));
-        let partition = record.partition.or_else(|| record.key.as_ref().map(of_key)).unwrap_or(in_turn);
+        let partition =
+            record.partition.or_else(|| record.key.as_ref().map(of_key)).unwrap_or(in_turn);
         let batch = batches.entry(partition).or_default();
         places.push((partition, i64::try_from(batch.len()).unwrap_or_default()));
         batch.push(new_record(record));
@@ -29,8 +33,7 @@ pub(super) async fn produce(
     for (partition, batch) in batches {
         first_offsets.insert(partition, cluster.produce(topic, partition, &batch).await?);
     }
-    let place =
-        |(partition, index)| json!({ "partition": partition, "offset": first_offsets[&partition] + index });
+    let place = |(partition, index)| json!({ "partition": partition, "offset": first_offsets[&partition] + index });
     Ok(json!({ "records": places.into_iter().map(place).collect::<Value>() }))
 }
 
@@ -39,7 +42,11 @@ fn new_record(record: ControlRecord) -> NewRecord {
     NewRecord {
         key: bytes(record.key),
         value: bytes(record.value),
-        headers: record.headers.into_iter().map(|header| (header.key, bytes(header.value))).collect(),
+        headers: record
+            .headers
+            .into_iter()
+            .map(|header| (header.key, bytes(header.value)))
+            .collect(),
         timestamp: record.timestamp,
     }
 }

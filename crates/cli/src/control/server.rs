@@ -14,8 +14,8 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use super::executor::Executor;
 use super::session::{self, InputEnd};
 
-/// The maximum number of connections that have not sent the secret yet. At the limit, a new one closes the oldest, so idle connections
-/// cannot lock the owner out.
+/// The maximum number of connections that have not sent the secret yet. At the limit, a new one
+/// closes the oldest, so idle connections cannot lock the owner out.
 const MAX_STRANGERS: usize = 64;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 

@@ -1,4 +1,5 @@
-//! One connection of the control protocol: its requests run at the same time, and each gets a response.
+//! One connection of the control protocol: its requests run at the same time, and each gets a
+//! response.
 
 use std::collections::HashMap;
 use std::io;
@@ -20,8 +21,8 @@ use super::executor::{ControlResult, Executor};
 use super::hello::hello;
 use super::line_reader::{InputLine, LineReader};
 
-/// The maximum number of concurrent requests. Further ones are refused. If the session stopped reading instead, it would miss a `cancel`
-/// and the end of its input.
+/// The maximum number of concurrent requests. Further ones are refused. If the session stopped
+/// reading instead, it would miss a `cancel` and the end of its input.
 const MAX_RUNNING: usize = 1000;
 /// How often `watch` looks for changes. This is the precision of its times.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -33,7 +34,8 @@ type Work = Pin<Box<dyn Future<Output = ControlResult> + Send>>;
 /// What the end of the input means.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum InputEnd {
-    /// Only the session ends. The cluster keeps running, and so does a scenario, because cancelling it could leave brokers down.
+    /// Only the session ends. The cluster keeps running, and so does a scenario, because cancelling
+    /// it could leave brokers down.
     EndsSession,
     EndsCluster,
 }
@@ -53,7 +55,8 @@ struct Session {
     updates: mpsc::Sender<String>,
 }
 
-/// Serves requests until the input ends or the output fails, and all requests have finished. Dropping the future cancels them.
+/// Serves requests until the input ends or the output fails, and all requests have finished.
+/// Dropping the future cancels them.
 pub(super) async fn serve(
     executor: Arc<Executor>,
     input: impl AsyncRead + Unpin,
@@ -103,19 +106,24 @@ impl Session {
         let executor = Arc::clone(&self.executor);
         let mut work: Work = match command {
             _ if for_ms.is_some() && !command.is_fault() => {
-                let error = ControlError::invalid("only a fault can have a duration: omit --for (for_ms)");
+                let error =
+                    ControlError::invalid("only a fault can have a duration: omit --for (for_ms)");
                 return Some(response_line(&id, Err(error)));
             }
             Command::Cancel { request } => return Some(response_line(&id, self.cancel(&request))),
             _ if self.running.len() >= MAX_RUNNING => {
-                let reason =
-                    format!("{MAX_RUNNING} requests are running: wait for responses, or cancel a wait");
+                let reason = format!(
+                    "{MAX_RUNNING} requests are running: wait for responses, or cancel a wait"
+                );
                 return Some(response_line(&id, Err(ControlError::failed(reason))));
             }
-            Command::Watch { topic } => Box::pin(watch(executor, topic, id.clone(), self.updates.clone())),
+            Command::Watch { topic } => {
+                Box::pin(watch(executor, topic, id.clone(), self.updates.clone()))
+            }
             command => Box::pin(executor.execute(command, for_ms)),
         };
-        // Tasks start in any order. This poll makes the commands that need not wait take effect in the order of their lines.
+        // Tasks start in any order. This poll makes the commands that need not wait take effect in
+        // the order of their lines.
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             return Some(response_line(&id, result));
         }
@@ -139,7 +147,8 @@ impl Session {
         Some(response_line(&self.running.remove(&task)?.id, result))
     }
 
-    /// Cancels a request. It is not an error if the request has already finished, because its response may still be on its way.
+    /// Cancels a request. It is not an error if the request has already finished, because its
+    /// response may still be on its way.
     fn cancel(&self, id: &Value) -> ControlResult {
         for request in self.running.values().filter(|request| request.id == *id) {
             if !request.is_wait {

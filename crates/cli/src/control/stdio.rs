@@ -14,7 +14,8 @@ use super::session::{self, InputEnd};
 use crate::output;
 
 const BUFFER_BYTES: usize = 64 << 10;
-/// The time for the last responses after the end of the input. A request can hang in a fault, and the output may have no reader.
+/// The time for the last responses after the end of the input. A request can hang in a fault, and
+/// the output may have no reader.
 const LAST_RESPONSES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Serves requests until standard input ends, or standard output is closed.
@@ -25,7 +26,8 @@ pub(crate) async fn serve_stdio(executor: Arc<Executor>) -> io::Result<()> {
     let (input, input_ended) = copy_in_thread("milena-stdin", read_stdin)?;
     let (output, output_ended) = copy_in_thread("milena-stdout", write_stdout)?;
     let serve = async {
-        // An error means that the output is closed. That ends the cluster like the end of the input.
+        // An error means that the output is closed. That ends the cluster like the end of the
+        // input.
         let _ = session::serve(executor, input, output, InputEnd::EndsCluster).await;
         let _ = output_ended.await;
     };
@@ -40,7 +42,8 @@ pub(crate) async fn serve_stdio(executor: Arc<Executor>) -> io::Result<()> {
     Ok(())
 }
 
-/// The standard streams can only block. Returns a pipe to the thread, and a channel that closes when the thread ends.
+/// The standard streams can only block. Returns a pipe to the thread, and a channel that closes
+/// when the thread ends.
 fn copy_in_thread(
     name: &str,
     copy: fn(&Handle, DuplexStream) -> io::Result<()>,

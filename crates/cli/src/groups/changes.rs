@@ -19,14 +19,20 @@ pub(super) async fn reset(admin: &Admin, args: &ResetArgs) -> anyhow::Result<Out
     let mut plans = Vec::new();
     // Plan for all groups first, so that a mistake in the command changes nothing.
     for group in args.names.unique() {
-        plans.push(plan(admin, group, args).await.with_context(|| format!("cannot reset group {group}"))?);
+        plans.push(
+            plan(admin, group, args)
+                .await
+                .with_context(|| format!("cannot reset group {group}"))?,
+        );
     }
     let mut errors = Vec::new();
     for mut plan in plans {
         if !args.dry_run {
             let results = plan.apply(admin).await?.into_iter().zip(plan.changes);
             plan.changes = results
-                .filter_map(|((_, result), change)| succeeded(result, &mut errors).then_some(change))
+                .filter_map(|((_, result), change)| {
+                    succeeded(result, &mut errors).then_some(change)
+                })
                 .collect();
         }
         print_changes(&plan.group_id, &plan.changes, args.json)?;
@@ -49,7 +55,9 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
             ensure!(found.description.is_share_group() || !args.share, "it is not a share group");
             found.offsets?
         }
-        Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => return Err(error.into()),
+        Err(error) if error.code() != Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+            return Err(error.into());
+        }
         Err(_) => {
             ensure!(args.create, "it does not exist: check its name, or add --create");
             BTreeMap::new()
@@ -60,7 +68,9 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
         let topics: BTreeSet<_> = committed.keys().map(|partition| &partition.topic).collect();
         ensure!(!topics.is_empty(), "it has committed no offsets: specify the topics with -t");
         selectors.extend(
-            topics.into_iter().map(|topic| TopicSelector { topic: topic.to_string(), partitions: None }),
+            topics
+                .into_iter()
+                .map(|topic| TopicSelector { topic: topic.to_string(), partitions: None }),
         );
     }
     let partitions = select_partitions(admin, &selectors).await?;
@@ -76,9 +86,9 @@ async fn plan(admin: &Admin, group: &str, args: &ResetArgs) -> anyhow::Result<Of
 }
 
 fn print_changes(group: &str, changes: &[OffsetChange], is_json: bool) -> anyhow::Result<Outcome> {
-    let changes = changes
-        .iter()
-        .map(|OffsetChange { partition, old, new, .. }| (&*partition.topic, partition.partition, *old, *new));
+    let changes = changes.iter().map(|OffsetChange { partition, old, new, .. }| {
+        (&*partition.topic, partition.partition, *old, *new)
+    });
     if is_json {
         return print_lines(changes.map(|(topic, id, old, new)| json!({ "group": group, "topic": topic, "partition": id, "old": old, "new": new })));
     }
@@ -103,7 +113,8 @@ pub(super) async fn delete(admin: &Admin, args: &DeleteGroupsArgs) -> anyhow::Re
     }
     let partitions = select_partitions(admin, &args.topics).await?;
     for group in args.names.unique() {
-        if admin.describe_share_groups([group]).await.is_ok_and(|described| described.one().is_ok()) {
+        if admin.describe_share_groups([group]).await.is_ok_and(|described| described.one().is_ok())
+        {
             ensure!(
                 args.topics.iter().all(|selector| selector.partitions.is_none()),
                 "{group} is a share group: only the offsets of whole topics can be deleted"

@@ -21,7 +21,9 @@ pub(crate) async fn run(global: &Global, command: &GroupsCommand) -> anyhow::Res
         return Ok(Outcome::Done);
     }
     match command {
-        GroupsCommand::List(args) => view::run(global, &BTreeSet::new(), Detail::Summary, args).await,
+        GroupsCommand::List(args) => {
+            view::run(global, &BTreeSet::new(), Detail::Summary, args).await
+        }
         GroupsCommand::Describe(args) => {
             view::run(global, &args.names.unique(), Detail::Partitions, &args.view).await
         }

@@ -46,7 +46,9 @@ impl DescribedGroups {
             for (_, groups) in admin.list_groups().await? {
                 match groups {
                     Ok(groups) => {
-                        listed.extend(groups.into_iter().map(|group| (group.group_id.clone(), group)));
+                        listed.extend(
+                            groups.into_iter().map(|group| (group.group_id.clone(), group)),
+                        );
                     }
                     Err(error) => snapshot.errors.push(error.to_string()),
                 }
@@ -65,7 +67,8 @@ impl DescribedGroups {
                         snapshot.errors.push(error.to_string());
                     } else if !names.is_empty() {
                         snapshot.errors.push(format!(
-                            "there is no consumer or share group {id}; list the groups with `milena groups list`"
+                            "there is no consumer or share group {id}; list the groups with \
+                             `milena groups list`"
                         ));
                     }
                     snapshot.only_listed.extend(listed.remove(&id));
@@ -88,8 +91,12 @@ pub(super) async fn run(
         if args.watch {
             return watch(admin, names, detail, args.json).await;
         }
-        let snapshot = DescribedGroups::collect(admin, names).await.context("cannot describe groups")?;
-        if snapshot.groups.is_empty() && snapshot.only_listed.is_empty() && snapshot.errors.is_empty() {
+        let snapshot =
+            DescribedGroups::collect(admin, names).await.context("cannot describe groups")?;
+        if snapshot.groups.is_empty()
+            && snapshot.only_listed.is_empty()
+            && snapshot.errors.is_empty()
+        {
             say("there are no groups; `milena consume -g GROUP -t TOPIC` creates one");
         } else {
             print(&render(&snapshot, detail, args.json))?;
@@ -157,10 +164,21 @@ fn render(snapshot: &DescribedGroups, detail: Detail, is_json: bool) -> String {
     let listed = snapshot
         .only_listed
         .iter()
-        .map(|group| [&*group.group_id, group.group_type.as_str(), group.state.as_str(), "", ""].map(text))
-        .map(|[group, kind, state, members, lag]| [group, kind, state, members, lag, String::new()]);
+        .map(|group| {
+            [&*group.group_id, group.group_type.as_str(), group.state.as_str(), "", ""].map(text)
+        })
+        .map(|[group, kind, state, members, lag]| {
+            [group, kind, state, members, lag, String::new()]
+        });
     table(
-        [("GROUP", Left), ("TYPE", Left), ("STATE", Left), ("MEMBERS", Right), ("LAG", Right), ("", Left)],
+        [
+            ("GROUP", Left),
+            ("TYPE", Left),
+            ("STATE", Left),
+            ("MEMBERS", Right),
+            ("LAG", Right),
+            ("", Left),
+        ],
         described.chain(listed),
     )
 }
@@ -168,10 +186,14 @@ fn render(snapshot: &DescribedGroups, detail: Detail, is_json: bool) -> String {
 fn description(group: &GroupLag) -> String {
     let GroupDescription { group_id, group_type, state, assignor, group_epoch, members, .. } =
         &group.description;
-    let assignor = if assignor.is_empty() { String::new() } else { format!(", assignor {}", text(assignor)) };
+    let assignor =
+        if assignor.is_empty() { String::new() } else { format!(", assignor {}", text(assignor)) };
     let epoch = group_epoch.map_or_else(String::new, |epoch| format!(", epoch {epoch}"));
-    let mut lines =
-        format!("group {}: {group_type}, {state}{assignor}{epoch}, lag {}\n", text(group_id), total(group));
+    let mut lines = format!(
+        "group {}: {group_type}, {state}{assignor}{epoch}, lag {}\n",
+        text(group_id),
+        total(group)
+    );
     for warning in warnings(&group.summary()) {
         lines += &format!("warning: {warning}\n");
     }
@@ -187,8 +209,10 @@ fn description(group: &GroupLag) -> String {
             ]
             .map(text)
         });
-        lines +=
-            &table(["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"].map(|name| (name, Left)), rows);
+        lines += &table(
+            ["MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS"].map(|name| (name, Left)),
+            rows,
+        );
     }
     let columns = [
         ("TOPIC", Left),
@@ -219,7 +243,14 @@ fn description(group: &GroupLag) -> String {
 
 fn as_json(group: &GroupLag, detail: Detail) -> Value {
     let GroupDescription {
-        group_id, group_type, protocol_type, state, assignor, group_epoch, members, ..
+        group_id,
+        group_type,
+        protocol_type,
+        state,
+        assignor,
+        group_epoch,
+        members,
+        ..
     } = &group.description;
     let summary = group.summary();
     let mut object = json!({
@@ -270,7 +301,8 @@ fn owners<'a>(group: &'a GroupLag, partition: &PartitionLag) -> Vec<&'a str> {
     partition.owners.iter().map(|index| &*group.description.members[*index].member_id).collect()
 }
 
-/// Formats a name. Other clients choose the names, so they must not send control characters to the terminal.
+/// Formats a name. Other clients choose the names, so they must not send control characters to the
+/// terminal.
 fn text(name: &str) -> String {
     if name.is_empty() { "-".to_owned() } else { printable_line(name) }
 }
@@ -290,13 +322,16 @@ fn warnings(summary: &LagSummary) -> Vec<String> {
         1 => Some("1 offset is beyond the end".to_owned()),
         count => Some(format!("{count} offsets are beyond the end")),
     };
-    let deleted = (summary.deleted_unread > 0).then(|| format!("{} deleted unread", summary.deleted_unread));
+    let deleted =
+        (summary.deleted_unread > 0).then(|| format!("{} deleted unread", summary.deleted_unread));
     beyond_end.into_iter().chain(deleted).collect()
 }
 
 fn note(partition: &PartitionLag) -> String {
     match partition.deleted_unread() {
-        _ if partition.is_topic_unassigned => "not in the total: no member reads this topic".to_owned(),
+        _ if partition.is_topic_unassigned => {
+            "not in the total: no member reads this topic".to_owned()
+        }
         _ if partition.is_beyond_end() => "beyond the end".to_owned(),
         0 => String::new(),
         deleted => format!("{deleted} deleted unread"),

@@ -22,13 +22,15 @@ pub(crate) enum LineFormat {
 pub(crate) fn invisible_cause(line: &[u8]) -> Option<LineError> {
     match line.trim_ascii() {
         [] => Some(LineError::Empty),
-        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(LineError::ByteOrderMark),
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            Some(LineError::ByteOrderMark)
+        }
         _ => None,
     }
 }
 
-/// Whether a line is a whole record. `milena consume --json` and `kcat -J` always print `tstype`, which a value of an application is unlikely
-/// to have beside a `payload`.
+/// Whether a line is a whole record. `milena consume --json` and `kcat -J` always print `tstype`,
+/// which a value of an application is unlikely to have beside a `payload`.
 pub(crate) fn looks_like_a_record(line: &[u8]) -> bool {
     let fields: BTreeMap<String, IgnoredAny> =
         serde_json::from_str(&String::from_utf8_lossy(line)).unwrap_or_default();

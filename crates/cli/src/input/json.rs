@@ -26,23 +26,35 @@ pub(super) fn parse(line: &[u8]) -> Result<LineRecord<'_>, LineError> {
             .find(is_decoded)
             .map_or(LineError::NotRecord(error), LineError::NeedsSchema)
     })?;
-    record.convert(|what, bytes, encoding| bytes.map(|bytes| bytes.decode(what, encoding)).transpose())
+    record.convert(|what, bytes, encoding| {
+        bytes.map(|bytes| bytes.decode(what, encoding)).transpose()
+    })
 }
 
 /// Like [`parse`], but returns the JSON of the parts that have a schema.
 ///
 /// # Errors
 /// Also if such a part is bytes.
-pub(super) fn parse_with_schemas(line: &[u8], key: bool, value: bool) -> Result<LineRecord<'_>, LineError> {
-    let record: JsonRecord<'_, &RawValue> = serde_json::from_slice(line).map_err(LineError::NotRecord)?;
+pub(super) fn parse_with_schemas(
+    line: &[u8],
+    key: bool,
+    value: bool,
+) -> Result<LineRecord<'_>, LineError> {
+    let record: JsonRecord<'_, &RawValue> =
+        serde_json::from_slice(line).map_err(LineError::NotRecord)?;
     record.convert(|what, json, encoding| {
         let has_schema = if what == "key" { key } else { value };
         match (json.map(RawValue::get), encoding) {
-            (json, Some(Encoding::Json)) if has_schema => Ok(Some(json.unwrap_or("null").as_bytes().into())),
+            (json, Some(Encoding::Json)) if has_schema => {
+                Ok(Some(json.unwrap_or("null").as_bytes().into()))
+            }
             (_, Some(Encoding::Json)) => Err(LineError::NeedsSchema(what)),
             (None, _) => Ok(None),
-            // Encoded bytes start with 0, and can be valid UTF-8. A schema for strings would accept them.
-            (Some(json), _) if has_schema && (encoding.is_some() || json.starts_with(r#""\u0000"#)) => {
+            // Encoded bytes start with 0, and can be valid UTF-8. A schema for strings would accept
+            // them.
+            (Some(json), _)
+                if has_schema && (encoding.is_some() || json.starts_with(r#""\u0000"#)) =>
+            {
                 Err(LineError::NeedsJson(what))
             }
             (Some(json), _) if has_schema => Ok(Some(json.as_bytes().into())),
@@ -57,11 +69,16 @@ pub(super) fn parse_with_schemas(line: &[u8], key: bool, value: bool) -> Result<
 impl<'a, T> JsonRecord<'a, T> {
     fn convert(
         self,
-        part: impl Fn(&'static str, Option<T>, Option<Encoding>) -> Result<Option<Cow<'a, [u8]>>, LineError>,
+        part: impl Fn(
+            &'static str,
+            Option<T>,
+            Option<Encoding>,
+        ) -> Result<Option<Cow<'a, [u8]>>, LineError>,
     ) -> Result<LineRecord<'a>, LineError> {
         let headers = self.headers.0.into_iter().map(|header| {
             let key = header.key.decode("a header's key", header.key_encoding)?;
-            let value = header.value.map(|value| value.decode("a header's value", header.value_encoding));
+            let value =
+                header.value.map(|value| value.decode("a header's value", header.value_encoding));
             Ok(LineHeader { key: text(key)?, value: value.transpose()? })
         });
         Ok(LineRecord {
@@ -81,7 +98,8 @@ impl<'a, T> JsonRecord<'a, T> {
 struct JsonRecord<'a, T> {
     key: Option<T>,
     key_encoding: Option<Encoding>,
-    // `deserialize_with` makes the field mandatory. Otherwise any JSON object would become a record with a null value.
+    // `deserialize_with` makes the field mandatory. Otherwise any JSON object would become a record
+    // with a null value.
     #[serde(deserialize_with = "Option::deserialize")]
     payload: Option<T>,
     payload_encoding: Option<Encoding>,
@@ -115,11 +133,16 @@ enum Encoding {
     Json,
 }
 
-/// The bytes of a JSON string. kcat prints bytes that are not UTF-8 unchanged, which is invalid JSON, but is accepted here.
+/// The bytes of a JSON string. kcat prints bytes that are not UTF-8 unchanged, which is invalid
+/// JSON, but is accepted here.
 struct Bytes<'a>(Cow<'a, [u8]>);
 
 impl<'a> Bytes<'a> {
-    fn decode(self, what: &'static str, encoding: Option<Encoding>) -> Result<Cow<'a, [u8]>, LineError> {
+    fn decode(
+        self,
+        what: &'static str,
+        encoding: Option<Encoding>,
+    ) -> Result<Cow<'a, [u8]>, LineError> {
         match encoding {
             None => Ok(self.0),
             Some(Encoding::Json) => Err(LineError::NeedsSchema(what)),
@@ -200,7 +223,8 @@ impl<'de> Visitor<'de> for HeadersVisitor {
                 HeaderElement::Header(header) => header,
                 HeaderElement::Key(key) => {
                     let value = list.next_element()?;
-                    let value = value.ok_or_else(|| A::Error::custom("a header's key without a value"))?;
+                    let value =
+                        value.ok_or_else(|| A::Error::custom("a header's key without a value"))?;
                     JsonHeader { key, key_encoding: None, value, value_encoding: None }
                 }
             });
@@ -285,7 +309,10 @@ mod tests {
             (r#"{"payload":"?","payload_encoding":"hex"}"#, "unknown variant `hex`"),
             (r#"{"payload":"a","headers":["a"]}"#, "a header's key without a value"),
             (r#"{"payload":"a","headers":[{"key":"a"}]}"#, "missing field `value`"),
-            (r#"{"payload":"a","headers":[{"key":"/w==","key_encoding":"base64","value":null}]}"#, "UTF-8"),
+            (
+                r#"{"payload":"a","headers":[{"key":"/w==","key_encoding":"base64","value":null}]}"#,
+                "UTF-8",
+            ),
             ("", "EOF"),
             ("a", "expected value at column 1"),
         ] {

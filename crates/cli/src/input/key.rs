@@ -13,12 +13,14 @@ use super::LineError;
 pub(crate) enum KeyRule {
     /// Records have no key.
     None,
-    /// The key is the part before the first occurrence of these bytes, and the value is the part after it. A line without them has no key,
-    /// like in kcat.
+    /// The key is the part before the first occurrence of these bytes, and the value is the part
+    /// after it. A line without them has no key, like in kcat.
     Separator(Vec<u8>),
-    /// The key is this top-level field of the line, which is a JSON object. The value is the whole line.
+    /// The key is this top-level field of the line, which is a JSON object. The value is the whole
+    /// line.
     JsonField(String),
-    /// Like `JsonField`, for a key with a schema: the key is the JSON of the field, which may be an object.
+    /// Like `JsonField`, for a key with a schema: the key is the JSON of the field, which may be an
+    /// object.
     WholeJsonField(String),
 }
 
@@ -167,7 +169,10 @@ mod tests {
     #[test]
     fn last_of_two_json_fields_counts() {
         assert_eq!(key(&by("k"), r#"{"k":1,"k":"2"}"#), Ok(Some("2".to_owned())));
-        assert_eq!(key(&by("é"), r#"{"\u00e9":"escaped name"}"#), Ok(Some("escaped name".to_owned())));
+        assert_eq!(
+            key(&by("é"), r#"{"\u00e9":"escaped name"}"#),
+            Ok(Some("escaped name".to_owned()))
+        );
     }
 
     #[test]

@@ -4,21 +4,23 @@ use std::io::{self, Read};
 
 /// The number of bytes to read at once.
 const CHUNK: usize = 1 << 20;
-/// The maximum length of a line. It protects the memory, and is larger than any request that a broker accepts by default (100 MiB).
+/// The maximum length of a line. It protects the memory, and is larger than any request that a
+/// broker accepts by default (100 MiB).
 const MAX_LINE: usize = 1 << 30;
 
 /// A chunk of complete lines. Only the last line of the input may have no newline.
 #[derive(Debug, Default)]
 pub(crate) struct Chunk {
-    /// The first `len` bytes are the lines. The rest is old data, kept so that the buffer does not have to be cleared.
+    /// The first `len` bytes are the lines. The rest is old data, kept so that the buffer does not
+    /// have to be cleared.
     buffer: Vec<u8>,
     len: usize,
     /// The number of the first line. Lines are numbered from 1.
     first_line: u64,
 }
 
-/// Reads [`Chunk`]s. Every line becomes a record, including empty lines and a last line without a newline. Only `\n`
-/// ends a line. If lines end with CRLF, the `\r` stays in the record.
+/// Reads [`Chunk`]s. Every line becomes a record, including empty lines and a last line without a
+/// newline. Only `\n` ends a line. If lines end with CRLF, the `\r` stays in the record.
 #[derive(Debug)]
 pub(crate) struct ChunkReader<R> {
     input: R,
@@ -45,7 +47,8 @@ impl Chunk {
         self.buffer.get(..self.len).unwrap_or_default()
     }
 
-    /// Whether this is the last line of the input, and has no newline. Such a line is alone in its chunk.
+    /// Whether this is the last line of the input, and has no newline. Such a line is alone in its
+    /// chunk.
     pub(crate) fn is_unterminated(&self) -> bool {
         !self.bytes().ends_with(b"\n")
     }
@@ -82,7 +85,8 @@ impl<R: Read> ChunkReader<R> {
         Self { input, carry: Vec::new(), line: 1, at_end: false }
     }
 
-    /// Reads the next complete lines. `buffer` is an old buffer or an empty vector. `None` at the end of the input.
+    /// Reads the next complete lines. `buffer` is an old buffer or an empty vector. `None` at the
+    /// end of the input.
     ///
     /// # Errors
     /// An I/O error, or a line of more than 1 GiB.

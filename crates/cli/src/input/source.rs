@@ -43,7 +43,10 @@ impl Source {
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
         let about = file.metadata().with_context(|| format!("cannot read {name}"))?;
         if about.is_dir() {
-            bail!("{name} is a directory: use a file with one record per line, or `-` for standard input");
+            bail!(
+                "{name} is a directory: use a file with one record per line, or `-` for standard \
+                 input"
+            );
         }
         let size = about.is_file().then_some(about.len());
         Ok(Self { name, input: Box::new(file), size })
@@ -64,8 +67,8 @@ impl Source {
         self.size
     }
 
-    /// Starts the thread that reads. It is not an async task, because reading from a terminal or pipe cannot be cancelled, and must not
-    /// delay the end of the process.
+    /// Starts the thread that reads. It is not an async task, because reading from a terminal or
+    /// pipe cannot be cancelled, and must not delay the end of the process.
     ///
     /// # Errors
     /// The system cannot create a thread.
@@ -92,7 +95,10 @@ impl Source {
 
 impl fmt::Debug for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Source").field("name", &self.name).field("size", &self.size).finish_non_exhaustive()
+        f.debug_struct("Source")
+            .field("name", &self.name)
+            .field("size", &self.size)
+            .finish_non_exhaustive()
     }
 }
 
@@ -117,7 +123,10 @@ mod tests {
     #[cfg_attr(windows, ignore = "needs Unix: Windows has other errors for these paths")]
     fn unreadable_input_is_named_in_the_error() {
         let missing = Source::open(Path::new("no/such/file")).unwrap_err();
-        assert!(format!("{missing:#}").starts_with("cannot read no/such/file: No such file"), "{missing:#}");
+        assert!(
+            format!("{missing:#}").starts_with("cannot read no/such/file: No such file"),
+            "{missing:#}"
+        );
         let directory = Source::open(&std::env::temp_dir()).unwrap_err();
         assert!(directory.to_string().contains("is a directory"), "{directory}");
     }

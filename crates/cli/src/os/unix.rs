@@ -15,7 +15,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 pub(crate) struct StopSignals {
     interrupt: Signal,
     terminate: Signal,
-    /// SIGHUP: the terminal was closed. `None` if the process was started with SIGHUP ignored, for example by `nohup`.
+    /// SIGHUP: the terminal was closed. `None` if the process was started with SIGHUP ignored, for
+    /// example by `nohup`.
     hang_up: Option<Signal>,
 }
 
@@ -45,18 +46,23 @@ impl StopSignals {
     }
 }
 
-/// Whether SIGHUP was ignored when the process started. Always false on systems other than Linux, which do not provide this.
+/// Whether SIGHUP was ignored when the process started. Always false on systems other than Linux,
+/// which do not provide this.
 fn ignores_hang_up() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     // SIGHUP is signal 1, which is the lowest bit.
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & 1 == 1)
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
+        .is_some_and(|mask| mask & 1 == 1)
 }
 
-/// Returns when the reader of standard output has closed its pipe. Never returns for a file, or if the system does not report it.
+/// Returns when the reader of standard output has closed its pipe. Never returns for a file, or if
+/// the system does not report it.
 pub(crate) async fn stdout_closed() {
-    // A `Receiver` registers for errors without waking up for each write. Its checks would refuse this end, and make it nonblocking.
-    if let Ok(stdout) = io::stdout().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd_unchecked)
+    // A `Receiver` registers for errors without waking up for each write. Its checks would refuse
+    // this end, and make it nonblocking.
+    if let Ok(stdout) =
+        io::stdout().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd_unchecked)
         && stdout.ready(Interest::ERROR).await.is_ok()
     {
         return;

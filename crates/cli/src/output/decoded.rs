@@ -1,6 +1,7 @@
 //! [`DecodedRecord`]: the key and the value of a record as JSON.
 
-/// The default has no JSON, so the bytes of the record are printed. The printer reuses it for all records.
+/// The default has no JSON, so the bytes of the record are printed. The printer reuses it for all
+/// records.
 #[derive(Debug, Default)]
 pub(crate) struct DecodedRecord {
     pub(crate) key: DecodedPart,

@@ -33,7 +33,8 @@ fn push(out: &mut Vec<u8>, c: char) {
 fn hexadecimal(rest: &mut std::str::Chars<'_>) -> Result<u8, String> {
     let mut value = 0;
     let mut digits = 0;
-    while let Some(digit) = rest.clone().next().and_then(|c| c.to_digit(16)).filter(|_| digits < 2) {
+    while let Some(digit) = rest.clone().next().and_then(|c| c.to_digit(16)).filter(|_| digits < 2)
+    {
         value = value * 16 + digit as u8;
         digits += 1;
         rest.next();
@@ -50,7 +51,10 @@ mod tests {
 
     #[test]
     fn escapes() {
-        assert_eq!(unescape(r"a\tb\n\r\0\\\x1f\xFg\x414é"), Ok(b"a\tb\n\r\0\\\x1f\x0fgA4\xc3\xa9".to_vec()));
+        assert_eq!(
+            unescape(r"a\tb\n\r\0\\\x1f\xFg\x414é"),
+            Ok(b"a\tb\n\r\0\\\x1f\x0fgA4\xc3\xa9".to_vec())
+        );
         assert_eq!(unescape(r"\q\%"), Ok(b"q%".to_vec()));
         assert!(unescape(r"\xg").is_err());
         assert!(unescape("a\\").is_err());

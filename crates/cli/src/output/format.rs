@@ -56,14 +56,17 @@ impl Format {
                 Some('h') => Part::Headers,
                 Some('{') => {
                     let Some((name, after_name)) = tokens.as_str().split_once('}') else {
-                        return Err("`%{` is not closed: write `%{NAME}` to print the header NAME".to_owned());
+                        return Err("`%{` is not closed: write `%{NAME}` to print the header NAME"
+                            .to_owned());
                     };
                     tokens = after_name.chars();
                     Part::Header(name.to_owned())
                 }
                 Some('%') => Part::Text(b"%".to_vec()),
                 Some(other) => return Err(format!("`%{other}` is not a valid token; {KNOWN}")),
-                None => return Err(format!("`%` at the end: write `%%` for a percent sign; {KNOWN}")),
+                None => {
+                    return Err(format!("`%` at the end: write `%%` for a percent sign; {KNOWN}"));
+                }
             });
             rest = tokens.as_str();
         }
@@ -77,12 +80,13 @@ impl Format {
     }
 
     pub(crate) fn has_value(&self) -> bool {
-        self.parts
-            .iter()
-            .any(|part| matches!(part, Part::Payload | Part::PayloadLength | Part::PayloadLengthBinary))
+        self.parts.iter().any(|part| {
+            matches!(part, Part::Payload | Part::PayloadLength | Part::PayloadLengthBinary)
+        })
     }
 
-    /// Writes one record. A length placeholder counts the printed bytes, so that `%R%s` also frames JSON.
+    /// Writes one record. A length placeholder counts the printed bytes, so that `%R%s` also frames
+    /// JSON.
     ///
     /// # Errors
     /// An error of `out`.
@@ -92,7 +96,8 @@ impl Format {
         record: &ConsumerRecord,
         decoded: &DecodedRecord,
     ) -> io::Result<()> {
-        let (key, value) = (decoded.key.or(record.key.as_deref()), decoded.value.or(record.value.as_deref()));
+        let (key, value) =
+            (decoded.key.or(record.key.as_deref()), decoded.value.or(record.value.as_deref()));
         for part in &self.parts {
             match part {
                 // The user may have put colours into the format.
@@ -120,8 +125,8 @@ impl Format {
     }
 }
 
-const KNOWN: &str = "valid tokens are %s %S %R (payload, its length, in binary), %k %K (key), %t %p %o %T (topic, \
-     partition, offset, timestamp), %h (headers), %{NAME} (one header) and %%";
+const KNOWN: &str = "valid tokens are %s %S %R (payload, its length, in binary), %k %K (key), %t \
+    %p %o %T (topic, partition, offset, timestamp), %h (headers), %{NAME} (one header) and %%";
 
 /// The length, or −1 for null, like in kcat.
 fn length(bytes: Option<&[u8]>) -> i64 {
@@ -150,7 +155,10 @@ mod tests {
     fn printed(format: &str, null: Option<&str>, record: &ConsumerRecord) -> Vec<u8> {
         let mut out = Vec::new();
         let mut writer = EscapingWriter::new(&mut out, false);
-        Format::parse(format, null).unwrap().write(&mut writer, record, &DecodedRecord::default()).unwrap();
+        Format::parse(format, null)
+            .unwrap()
+            .write(&mut writer, record, &DecodedRecord::default())
+            .unwrap();
         out
     }
 
@@ -186,7 +194,8 @@ mod tests {
     fn named_header_prints_its_last_value_or_null() {
         let mut record = record(None, None);
         let headers = [("reason", "first"), ("100%", "full"), ("reason", "last"), ("empty", "")];
-        record.headers = record.headers.with(&headers.map(|(name, value)| Header::new(name, value)));
+        record.headers =
+            record.headers.with(&headers.map(|(name, value)| Header::new(name, value)));
         assert_eq!(printed("{%{reason}|%{100%}|%{absent}}", None, &record), b"{last|full|}");
         assert_eq!(printed("%{empty}|%{absent}", Some("NULL"), &record), b"|NULL");
     }

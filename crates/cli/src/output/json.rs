@@ -9,8 +9,8 @@ use milena::record::TimestampType;
 
 use super::decoded::{DecodedPart, DecodedRecord};
 
-/// Writes one object and a newline. The field names are those of `kcat -J`. Bytes that are not UTF-8 are written in
-/// base64, with an additional field: `"payload_encoding":"base64"`.
+/// Writes one object and a newline. The field names are those of `kcat -J`. Bytes that are not
+/// UTF-8 are written in base64, with an additional field: `"payload_encoding":"base64"`.
 ///
 /// # Errors
 /// An error of `out`.
@@ -44,8 +44,14 @@ pub(crate) fn write_record(
     out.write_all(b"}\n")
 }
 
-/// Writes the JSON of a key or value with its schema id, or else its bytes, with the error if there is one.
-fn write_part(out: &mut impl Write, name: &str, raw: Option<&[u8]>, decoded: &DecodedPart) -> io::Result<()> {
+/// Writes the JSON of a key or value with its schema id, or else its bytes, with the error if there
+/// is one.
+fn write_part(
+    out: &mut impl Write,
+    name: &str,
+    raw: Option<&[u8]>,
+    decoded: &DecodedPart,
+) -> io::Result<()> {
     if decoded.json.is_empty() {
         write_bytes(out, name, raw)?;
     } else {
@@ -69,7 +75,9 @@ fn write_bytes(out: &mut impl Write, name: &str, bytes: Option<&[u8]>) -> io::Re
     match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
         None => out.write_all(b"null"),
         Some((_, Ok(text))) => Ok(serde_json::to_writer(out, text)?),
-        Some((bytes, Err(_))) => write!(out, "\"{}\",\"{name}_encoding\":\"base64\"", in_base64(bytes)),
+        Some((bytes, Err(_))) => {
+            write!(out, "\"{}\",\"{name}_encoding\":\"base64\"", in_base64(bytes))
+        }
     }
 }
 

@@ -20,8 +20,8 @@ impl Sink {
 }
 
 impl<W: Write> Sink<W> {
-    /// Calls `print` to write. Returns false if the reader has closed the pipe (`milena consume … | head -1`). The command should then end
-    /// successfully.
+    /// Calls `print` to write. Returns false if the reader has closed the pipe
+    /// (`milena consume … | head -1`). The command should then end successfully.
     ///
     /// # Errors
     /// Any other write error, such as a full disk.
@@ -81,8 +81,9 @@ mod tests {
 
     #[test]
     fn closed_pipe_is_no_error_but_a_full_disk_is() {
-        let failing =
-            |kind| Sink { out: EscapingWriter::new(BufWriter::with_capacity(100, Failing(kind)), false) };
+        let failing = |kind| Sink {
+            out: EscapingWriter::new(BufWriter::with_capacity(100, Failing(kind)), false),
+        };
         let mut gone = failing(io::ErrorKind::BrokenPipe);
         assert!(gone.print(|out| out.write_all(b"collected")).unwrap());
         assert!(!gone.flush().unwrap());

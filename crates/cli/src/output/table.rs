@@ -51,7 +51,8 @@ pub(crate) fn partition_list(partitions: &[TopicPartition]) -> String {
     let mut sorted: Vec<_> = partitions.iter().collect();
     sorted.sort();
     let topics = sorted.chunk_by(|a, b| a.topic == b.topic).map(|of_topic| {
-        let ids: Vec<_> = of_topic.iter().map(|partition| partition.partition.to_string()).collect();
+        let ids: Vec<_> =
+            of_topic.iter().map(|partition| partition.partition.to_string()).collect();
         format!("{}:{}", of_topic[0].topic, ids.join(","))
     });
     if partitions.is_empty() { "none".to_owned() } else { topics.collect::<Vec<_>>().join(" ") }

@@ -1,14 +1,18 @@
 //! Keeps the text of records, brokers and other clients from controlling the user's terminal.
 //!
-//! A terminal executes the control characters that it receives. With them, a record can erase or overwrite earlier lines, set the title of
-//! the window, or write to the clipboard. So only this file opens standard output and standard error, and it escapes such characters:
+//! A terminal executes the control characters that it receives. With them, a record can erase or
+//! overwrite earlier lines, set the title of the window, or write to the clipboard. So only this
+//! file opens standard output and standard error, and it escapes such characters:
 //!
-//! - [`stdout`] escapes them if it is a terminal. A pipe or a file gets each byte as it is, because a program may read it.
-//! - [`stderr`] always escapes them. It has only messages for people, and these often reach a terminal later, as with `docker logs`. For the
-//!   same reason, tables and reports pass their text through [`printable`].
+//! - [`stdout`] escapes them if it is a terminal. A pipe or a file gets each byte as it is, because
+//!   a program may read it.
+//! - [`stderr`] always escapes them. It has only messages for people, and these often reach a
+//!   terminal later, as with `docker logs`. For the same reason, tables and reports pass their text
+//!   through [`printable`].
 //!
-//! The sequences that the command itself or its user has chosen go through [`EscapingWriter::write_trusted`]. Progress bars draw themselves,
-//! so their messages must not contain foreign text.
+//! The sequences that the command itself or its user has chosen go through
+//! [`EscapingWriter::write_trusted`]. Progress bars draw themselves, so their messages must not
+//! contain foreign text.
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, IsTerminal as _, Stderr, Stdout, Write};
@@ -18,7 +22,10 @@ const BUFFER_BYTES: usize = 256 << 10;
 
 /// Returns standard output with a new buffer.
 pub(crate) fn stdout() -> EscapingWriter<BufWriter<Stdout>> {
-    EscapingWriter::new(BufWriter::with_capacity(BUFFER_BYTES, io::stdout()), io::stdout().is_terminal())
+    EscapingWriter::new(
+        BufWriter::with_capacity(BUFFER_BYTES, io::stdout()),
+        io::stdout().is_terminal(),
+    )
 }
 
 pub(crate) fn stderr() -> EscapingWriter<Stderr> {
@@ -27,8 +34,9 @@ pub(crate) fn stderr() -> EscapingWriter<Stderr> {
 
 /// A writer that can escape control characters, and bytes that are not UTF-8.
 ///
-/// It judges each write alone, and passes on only whole characters. So two writes, such as a key and its value, cannot combine their bytes
-/// into a control character. A character that is split between two writes appears as escaped bytes.
+/// It judges each write alone, and passes on only whole characters. So two writes, such as a key
+/// and its value, cannot combine their bytes into a control character. A character that is split
+/// between two writes appears as escaped bytes.
 #[derive(Debug)]
 pub(crate) struct EscapingWriter<W> {
     out: W,
@@ -40,7 +48,8 @@ impl<W: Write> EscapingWriter<W> {
         Self { out, is_escaping }
     }
 
-    /// Writes bytes that may control the terminal, because they come from the command or from its command line.
+    /// Writes bytes that may control the terminal, because they come from the command or from its
+    /// command line.
     pub(crate) fn write_trusted(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.out.write_all(bytes)
     }
@@ -72,12 +81,14 @@ pub(crate) fn printable(text: &str) -> String {
     escape(text.as_bytes(), LAYOUT)
 }
 
-/// Like [`printable`], but also escapes newlines and tabs, with which a name could forge a row or a column of a table.
+/// Like [`printable`], but also escapes newlines and tabs, with which a name could forge a row or a
+/// column of a table.
 pub(crate) fn printable_line(text: &str) -> String {
     escape(text.as_bytes(), &[])
 }
 
-/// Characters get the escapes of JSON. So a line of JSON that is copied from the terminal still has its value.
+/// Characters get the escapes of JSON. So a line of JSON that is copied from the terminal still has
+/// its value.
 fn escape(bytes: &[u8], allowed: &[char]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -96,10 +107,11 @@ fn escape(bytes: &[u8], allowed: &[char]) -> String {
     text
 }
 
-/// Whether the character is a C0 or C1 control, DEL, or a bidirectional embedding, override or isolate.
+/// Whether the character is a C0 or C1 control, DEL, or a bidirectional embedding, override or
+/// isolate.
 ///
-/// The latter can reverse the rest of a line (CVE-2021-42574). The marks U+200E, U+200F and U+061C are common in Arabic and Hebrew, and do
-/// no more than a letter of that direction, so they pass.
+/// The latter can reverse the rest of a line (CVE-2021-42574). The marks U+200E, U+200F and U+061C
+/// are common in Arabic and Hebrew, and do no more than a letter of that direction, so they pass.
 fn controls_terminal(c: char) -> bool {
     c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -116,7 +128,8 @@ mod tests {
         writer.out
     }
 
-    /// Favours the bytes of C1 and bidirectional controls, so that neighbouring writes often have the parts of one.
+    /// Favours the bytes of C1 and bidirectional controls, so that neighbouring writes often have
+    /// the parts of one.
     fn writes() -> impl Strategy<Value = Vec<Vec<u8>>> {
         let byte = prop_oneof![any::<u8>(), prop::sample::select(&b"\xc2\x9b\xe2\x80\xae"[..])];
         prop::collection::vec(prop::collection::vec(byte, 0..4), 0..50)

@@ -25,8 +25,9 @@ type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 impl RecordEncoder {
     /// Gets the schemas. The command sends no request to the registry after this.
     pub(super) async fn new(global: &Global, args: &ProduceArgs) -> anyhow::Result<Self> {
-        let settings =
-            RegistrySettings::new(global, &args.properties, &args.schemas.url).or_embedded(global).await?;
+        let settings = RegistrySettings::new(global, &args.properties, &args.schemas.url)
+            .or_embedded(global)
+            .await?;
         let registry = if args.schemas.is_all_raw() { None } else { settings.client()? };
         let value = encoder(args, &settings, registry.as_ref(), Part::Value).await?;
         let key = encoder(args, &settings, registry.as_ref(), Part::Key).await?;
@@ -41,15 +42,19 @@ impl RecordEncoder {
         args.line_format().with_schemas(self.key.is_some(), self.value.is_some())
     }
 
-    /// Whether a header of the input holds the former schema id of a part that is encoded again. Readers prefer such a header, so they would
-    /// take the new id at the start of the bytes for data.
+    /// Whether a header of the input holds the former schema id of a part that is encoded again.
+    /// Readers prefer such a header, so they would take the new id at the start of the bytes for
+    /// data.
     pub(crate) fn replaces_header(&self, name: &str) -> bool {
         (self.key.is_some() && name == "__key_schema_id")
             || (self.value.is_some() && name == "__value_schema_id")
     }
 
     /// Encodes the key and the value with their schemas. A null stays null.
-    pub(crate) fn encode<'a>(&'a mut self, record: &'a LineRecord<'_>) -> Result<KeyAndValue<'a>, LineError> {
+    pub(crate) fn encode<'a>(
+        &'a mut self,
+        record: &'a LineRecord<'_>,
+    ) -> Result<KeyAndValue<'a>, LineError> {
         let (mut key, mut value) = (record.key.as_deref(), record.value.as_deref());
         if let (Some(encoder), Some(text)) = (&self.key, key) {
             encode_key(encoder, text, &mut self.quoted_key, &mut self.key_bytes)
@@ -77,7 +82,9 @@ fn encode_key(
     out.clear();
     match text {
         [b'{' | b'[' | b'"', ..] => return encoder.encode(text, out),
-        [b'-' | b'0'..=b'9', ..] | b"true" | b"false" | b"null" if encoder.encode(text, out).is_ok() => {
+        [b'-' | b'0'..=b'9', ..] | b"true" | b"false" | b"null"
+            if encoder.encode(text, out).is_ok() =>
+        {
             return Ok(());
         }
         _ => {}
@@ -110,7 +117,9 @@ async fn encoder(
                 "the options for the {name}'s schema need --schema-registry URL"
             )));
         }
-        return local.map(|schema| JsonEncoder::local(schema, message).map_err(usage_error)).transpose();
+        return local
+            .map(|schema| JsonEncoder::local(schema, message).map_err(usage_error))
+            .transpose();
     };
     let strategy = settings.get(&format!("{name}.subject.name.strategy"));
     let is_by_topic = strategy.is_none_or(|strategy| !strategy.to_lowercase().contains("record"));
@@ -120,7 +129,8 @@ async fn encoder(
     }
     if named_subject.is_none() && !is_by_topic {
         return Err(usage_error(format!(
-            "with this {name}.subject.name.strategy, the topic does not determine the subject: add --{name}-subject SUBJECT, or --raw={name}"
+            "with this {name}.subject.name.strategy, the topic does not determine the subject: \
+             add --{name}-subject SUBJECT, or --raw={name}"
         )));
     }
     let subject = named_subject.map_or_else(|| format!("{}-{name}", args.topic()), str::to_owned);
@@ -133,12 +143,15 @@ async fn encoder(
         None if part == Part::Key || settings.origin == UrlOrigin::Embedded => return Ok(None),
         None if settings.origin == UrlOrigin::CommandLine => {
             bail!(
-                "the registry has no subject {subject}: add --schema FILE to register it, --subject to name another, or --raw=value"
+                "the registry has no subject {subject}: add --schema FILE to register it, \
+                 --subject to name another, or --raw=value"
             )
         }
         // The same settings file may be used for topics with and without schemas.
         None => {
-            say(&format!("the registry of -F has no subject {subject}: the values are sent unchanged"));
+            say(&format!(
+                "the registry of -F has no subject {subject}: the values are sent unchanged"
+            ));
             return Ok(None);
         }
     };
@@ -153,7 +166,8 @@ async fn register(
     local: &ParsedSchema,
 ) -> anyhow::Result<Version> {
     let schema = registry.register_imports(local).await?;
-    let registers = settings.get(AUTO_REGISTER).is_none_or(|value| !value.eq_ignore_ascii_case("false"));
+    let registers =
+        settings.get(AUTO_REGISTER).is_none_or(|value| !value.eq_ignore_ascii_case("false"));
     if registers {
         registry.register(subject, &schema).await?;
     }

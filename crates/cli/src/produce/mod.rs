@@ -41,8 +41,10 @@ pub(crate) async fn run(global: &Global, args: &ProduceArgs) -> anyhow::Result<O
         say("one record per line; Ctrl-D ends the input");
     }
     let started = Instant::now();
-    let outcome =
-        cluster.early_exit.run(Box::pin(send(&cluster, args, encoder, source, input_end, stop))).await;
+    let outcome = cluster
+        .early_exit
+        .run(Box::pin(send(&cluster, args, encoder, source, input_end, stop)))
+        .await;
     let took = started.elapsed();
     let to = format!("topic {} on {cluster}", args.topic());
     let closed = cluster.close().await;
@@ -93,7 +95,11 @@ async fn send(
         report_missing_topic(producer.metadata(), args.topic().to_owned());
         return Ok(pipeline.run(producer, LineInput::new(source, input_end)?).await);
     };
-    cluster.settings().warn_of_shared_id("transactional.id", id, "a running producer with this id is fenced");
+    cluster.settings().warn_of_shared_id(
+        "transactional.id",
+        id,
+        "a running producer with this id is fenced",
+    );
     // This client also reports an unreachable cluster while the producer starts.
     let admin = client::admin_of_producer(cluster, &settings)?;
     cluster.announce();

@@ -17,8 +17,9 @@ pub(crate) trait Pending: Future + Unpin {
 
 /// The deliveries of each partition, in the order of sending.
 ///
-/// The results of a partition arrive in that order, so only its oldest delivery is checked, which needs no task or allocation for each
-/// record. Each partition has its own queue, or one without a leader would hide the results of the others, and add to their latency.
+/// The results of a partition arrive in that order, so only its oldest delivery is checked, which
+/// needs no task or allocation for each record. Each partition has its own queue, or one without a
+/// leader would hide the results of the others, and add to their latency.
 #[derive(Debug)]
 pub(crate) struct Outstanding<D> {
     queues: BTreeMap<i32, VecDeque<Sent<D>>>,
@@ -54,7 +55,14 @@ impl<D: Pending> Outstanding<D> {
         Self { queues: BTreeMap::new(), len: 0 }
     }
 
-    pub(crate) fn push(&mut self, partition: i32, delivery: D, at: Instant, line: u64, bytes: usize) {
+    pub(crate) fn push(
+        &mut self,
+        partition: i32,
+        delivery: D,
+        at: Instant,
+        line: u64,
+        bytes: usize,
+    ) {
         self.queues.entry(partition).or_default().push_back(Sent { delivery, at, line, bytes });
         self.len += 1;
     }

@@ -1,4 +1,5 @@
-//! Reads the input, sends records, and collects the results. Sending does not wait for earlier records.
+//! Reads the input, sends records, and collects the results. Sending does not wait for earlier
+//! records.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -24,7 +25,8 @@ use crate::signals::Stop;
 
 /// How long to wait for records in flight after Ctrl-C.
 pub(super) const FLUSH_LIMIT: Duration = Duration::from_secs(10);
-/// How long the sockets may take to send the last records with acks=0. It is long enough for megabytes on a slow link.
+/// How long the sockets may take to send the last records with acks=0. It is long enough for
+/// megabytes on a slow link.
 const CLOSE_LIMIT: Duration = Duration::from_mins(10);
 /// The number of records to send before the results are checked again.
 const HARVEST_EVERY: u32 = 256;
@@ -91,7 +93,12 @@ pub(super) struct LineInput {
 
 impl LineInput {
     pub(super) fn new(source: Source, end: InputEnd) -> anyhow::Result<Self> {
-        Ok(Self { name: source.name().to_owned(), chunks: source.read()?, rest: None, end: Some(end) })
+        Ok(Self {
+            name: source.name().to_owned(),
+            chunks: source.read()?,
+            rest: None,
+            end: Some(end),
+        })
     }
 
     /// Returns the next chunk, and the number of lines to skip. Cancel-safe.
@@ -113,9 +120,16 @@ impl Pending for Delivery {
 }
 
 impl<'a> Pipeline<'a> {
-    pub(super) fn new(args: &'a ProduceArgs, encoder: RecordEncoder, progress: Progress, stop: Stop) -> Self {
-        let header =
-            |arg: &'a HeaderArg| Header { key: &arg.key, value: arg.value.as_deref().map(str::as_bytes) };
+    pub(super) fn new(
+        args: &'a ProduceArgs,
+        encoder: RecordEncoder,
+        progress: Progress,
+        stop: Stop,
+    ) -> Self {
+        let header = |arg: &'a HeaderArg| Header {
+            key: &arg.key,
+            value: arg.value.as_deref().map(str::as_bytes),
+        };
         Self {
             topic: args.topic(),
             partition: args.partition,
@@ -137,8 +151,10 @@ impl<'a> Pipeline<'a> {
     /// Sends all input, until its end or an error, and then waits for the records in flight.
     pub(super) async fn run(mut self, producer: Producer, mut input: LineInput) -> End {
         self.topic_creation = TopicCreation::new(producer.metadata());
-        let halt =
-            self.send_lines(Destination::Producer(&producer), &mut input, LineLimits::default()).await.err();
+        let halt = self
+            .send_lines(Destination::Producer(&producer), &mut input, LineLimits::default())
+            .await
+            .err();
         let finished = self.finish(&producer, matches!(halt, Some(StopReason::Interrupted))).await;
         self.end(halt.or((!finished).then_some(StopReason::Interrupted)))
     }
@@ -263,7 +279,8 @@ impl<'a> Pipeline<'a> {
         };
         let at = Instant::now();
         let bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
-        // If `send` does not wait, do not check for signals here. They are checked after each chunk.
+        // If `send` does not wait, do not check for signals here. They are checked after each
+        // chunk.
         let sent = tokio::select! {
             biased;
             sent = to.send(record) => sent,
@@ -275,7 +292,9 @@ impl<'a> Pipeline<'a> {
         }
 
         match sent {
-            Ok(delivery) => self.outstanding.push(delivery.partition(), delivery, at, number, bytes),
+            Ok(delivery) => {
+                self.outstanding.push(delivery.partition(), delivery, at, number, bytes)
+            }
             // Only this record cannot be sent. Continue with the next one.
             Err(error)
                 if matches!(
@@ -286,11 +305,16 @@ impl<'a> Pipeline<'a> {
             {
                 self.totals.failed(number, error);
             }
-            Err(error) if error.kind() == ErrorKind::UnknownPartition && self.partition.is_none() => {
-                let hint = "create the topic with as many partitions as the source topic, or partition by key with `-p any`";
+            Err(error)
+                if error.kind() == ErrorKind::UnknownPartition && self.partition.is_none() =>
+            {
+                let hint = "create the topic with as many partitions as the source topic, or \
+                    partition by key with `-p any`";
                 return Err(StopReason::Failed(anyhow!("{name}:{number}: {error}; {hint}")));
             }
-            Err(error) => return Err(StopReason::Failed(anyhow!(error).context(format!("{name}:{number}")))),
+            Err(error) => {
+                return Err(StopReason::Failed(anyhow!(error).context(format!("{name}:{number}"))));
+            }
         }
         Ok(())
     }
@@ -341,12 +365,14 @@ impl<'a> Pipeline<'a> {
         if let Some(warning) = self.totals.take_warning(Instant::now()) {
             self.progress.say(&warning);
         }
-        let (acknowledged, failed) = (self.totals.records_acknowledged(), self.totals.records_failed());
+        let (acknowledged, failed) =
+            (self.totals.records_acknowledged(), self.totals.records_failed());
         self.progress.show(self.bytes_read, acknowledged, self.outstanding.len(), failed);
     }
 
-    /// Waits for the records in flight, at most for delivery.timeout.ms, or for [`FLUSH_LIMIT`] after Ctrl-C. Then closes the
-    /// producer, which fails the rest. Returns false if Ctrl-C was pressed in the meantime.
+    /// Waits for the records in flight, at most for delivery.timeout.ms, or for [`FLUSH_LIMIT`]
+    /// after Ctrl-C. Then closes the producer, which fails the rest. Returns false if Ctrl-C was
+    /// pressed in the meantime.
     async fn finish(&mut self, producer: &Producer, mut interrupted: bool) -> bool {
         let stop = self.stop.clone();
         let already = u32::from(interrupted);
@@ -356,7 +382,8 @@ impl<'a> Pipeline<'a> {
             interrupted = true;
             self.drain(producer, stop.asked(2), Some(FLUSH_LIMIT)).await;
         }
-        // With acks=0, a record with a result can still be in the socket, and only `close` waits for a broker that responds to it.
+        // With acks=0, a record with a result can still be in the socket, and only `close` waits
+        // for a broker that responds to it.
         let timeout = match (self.outstanding.is_empty(), interrupted) {
             (false, _) => Duration::ZERO,
             (true, true) => FLUSH_LIMIT,
@@ -370,8 +397,8 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Sends all queued records, and waits for their results. Returns false if `given_up` or the limit came
-    /// first.
+    /// Sends all queued records, and waits for their results. Returns false if `given_up` or the
+    /// limit came first.
     async fn drain(
         &mut self,
         producer: &Producer,
@@ -384,8 +411,9 @@ impl<'a> Pipeline<'a> {
         if let Some(limit) = limit {
             let seconds = limit.as_secs();
             let waiting = records(self.outstanding.len() as u64);
-            self.progress
-                .say(&format!("stopping; waiting at most {seconds} s for the acknowledgement of {waiting}"));
+            self.progress.say(&format!(
+                "stopping; waiting at most {seconds} s for the acknowledgement of {waiting}"
+            ));
         }
         let expired = async {
             match limit {
@@ -420,7 +448,8 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// Collects results as they arrive. Run it during any other long wait, which would otherwise count as the latency of these records.
+/// Collects results as they arrive. Run it during any other long wait, which would otherwise count
+/// as the latency of these records.
 pub(super) async fn collect_results(
     outstanding: &mut Outstanding<Delivery>,
     totals: &mut Totals,
@@ -433,7 +462,9 @@ pub(super) async fn collect_results(
 
 fn settle(totals: &mut Totals, settled: FinishedDelivery<milena::Result<RecordMetadata>>) {
     match settled.outcome {
-        Ok(placed) => totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency),
+        Ok(placed) => {
+            totals.acknowledged(placed.partition, placed.offset, settled.bytes, settled.latency)
+        }
         Err(error) if error.maybe_written() => {
             totals.failed(settled.line, format_args!("{error} (may have been written)"));
         }

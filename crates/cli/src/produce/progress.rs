@@ -22,10 +22,13 @@ impl Progress {
     pub(super) fn new(source: &Source) -> Self {
         let (bar, template) = match source.size() {
             Some(size) => {
-                let template = "{bar:16} {decimal_bytes}/{decimal_total_bytes}, {eta} left, {wide_msg}";
+                let template =
+                    "{bar:16} {decimal_bytes}/{decimal_total_bytes}, {eta} left, {wide_msg}";
                 (ProgressBar::new(size), template)
             }
-            None => (ProgressBar::new_spinner(), "{spinner} {decimal_bytes} in {elapsed}, {wide_msg}"),
+            None => {
+                (ProgressBar::new_spinner(), "{spinner} {decimal_bytes} in {elapsed}, {wide_msg}")
+            }
         };
         if let Ok(style) = ProgressStyle::with_template(template) {
             bar.set_style(style);
@@ -37,15 +40,23 @@ impl Progress {
     }
 
     /// Updates the bar, unless it was updated recently.
-    pub(super) fn show(&mut self, bytes_read: u64, acknowledged: u64, outstanding: usize, failed: u64) {
+    pub(super) fn show(
+        &mut self,
+        bytes_read: u64,
+        acknowledged: u64,
+        outstanding: usize,
+        failed: u64,
+    ) {
         if self.bar.is_hidden() || self.drawn_at.elapsed() < INTERVAL {
             return;
         }
         self.drawn_at = Instant::now();
         self.bar.set_position(bytes_read);
-        let failures = if failed > 0 { format!(", {} failed", count(failed)) } else { String::new() };
+        let failures =
+            if failed > 0 { format!(", {} failed", count(failed)) } else { String::new() };
         let (acknowledged, outstanding) = (count(acknowledged), count(outstanding as u64));
-        self.bar.set_message(format!("{acknowledged} acknowledged, {outstanding} in flight{failures}"));
+        self.bar
+            .set_message(format!("{acknowledged} acknowledged, {outstanding} in flight{failures}"));
     }
 
     /// Prints a line above the bar.

@@ -99,7 +99,8 @@ impl Totals {
         }
     }
 
-    /// Returns a line about new failures, if one is due. An input such as `tail -f` has no end at which the totals would show them.
+    /// Returns a line about new failures, if one is due. An input such as `tail -f` has no end at
+    /// which the totals would show them.
     pub(crate) fn take_warning(&mut self, now: Instant) -> Option<String> {
         let (_, error) = self.unreported.take_if(|(at, _)| now >= *at + WARNING_DELAY)?;
         Some(format!("{} failed so far; a recent error: {error}", records(self.failed)))
@@ -138,10 +139,13 @@ impl Totals {
             text.push_str(&format!("from send to acknowledgement: p50 {p50}, p99 {p99}\n"));
         }
         let rows = self.partitions.iter().map(|(partition, offsets)| {
-            let range = offsets.range.map_or("unknown".to_owned(), |(first, last)| format!("{first}–{last}"));
+            let range = offsets
+                .range
+                .map_or("unknown".to_owned(), |(first, last)| format!("{first}–{last}"));
             [partition.to_string(), count(offsets.records).to_string(), range]
         });
-        let columns = [("PARTITION", Align::Right), ("RECORDS", Align::Right), ("OFFSETS", Align::Left)];
+        let columns =
+            [("PARTITION", Align::Right), ("RECORDS", Align::Right), ("OFFSETS", Align::Left)];
         text.push('\n');
         text.push_str(&table(columns, rows));
         text
@@ -182,7 +186,10 @@ mod tests {
         totals.failed(2, "too large");
         assert_eq!(totals.take_warning(started_at), None);
         let later = Instant::now() + WARNING_DELAY;
-        assert_eq!(totals.take_warning(later).unwrap(), "2 records failed so far; a recent error: too large");
+        assert_eq!(
+            totals.take_warning(later).unwrap(),
+            "2 records failed so far; a recent error: too large"
+        );
         assert_eq!(totals.take_warning(later), None);
     }
 
@@ -196,11 +203,10 @@ mod tests {
         let report = totals.report("topic t on a:1", Duration::from_secs(2));
         assert_eq!(
             report,
-            "1,501 records acknowledged, 150.05 kB of keys and values, in 2.00 s: 750 records/s, 75.03 kB/s\n\
-             to topic t on a:1\n\
-             from send to acknowledgement: p50 2.0 ms, p99 2.0 ms\n\
-             \n\
-             PARTITION  RECORDS  OFFSETS\n        0    1,500  7–1506\n       11        1  3–3\n"
+            "1,501 records acknowledged, 150.05 kB of keys and values, in 2.00 s: 750 records/s, \
+             75.03 kB/s\nto topic t on a:1\nfrom send to acknowledgement: p50 2.0 ms, p99 2.0 \
+             ms\n\nPARTITION  RECORDS  OFFSETS\n        0    1,500  7–1506\n       11        1  \
+             3–3\n"
         );
     }
 

@@ -1,4 +1,5 @@
-//! `milena produce --transactional-id`: sends the input in transactions. The first failure aborts its transaction and ends the command.
+//! `milena produce --transactional-id`: sends the input in transactions. The first failure aborts
+//! its transaction and ends the command.
 
 use std::time::Duration;
 
@@ -32,7 +33,9 @@ impl CommitTotals {
         let rest = match self.in_doubt {
             0 if is_complete => String::new(),
             0 => format!("; nothing from line {next} on"),
-            lines => format!("; the commit of lines {next} to {} has no result", self.records + lines),
+            lines => {
+                format!("; the commit of lines {next} to {} has no result", self.records + lines)
+            }
         };
         format!(
             "{} committed in {} transaction{plural}{rest}\n",
@@ -71,7 +74,8 @@ impl Pipeline<'_> {
         let failed = |error: milena::Error| StopReason::Failed(anyhow!(error));
         loop {
             let mut transaction = producer.begin().await.map_err(failed)?;
-            let lines = self.send_lines(Destination::Transaction(&transaction), input, limits).await?;
+            let lines =
+                self.send_lines(Destination::Transaction(&transaction), input, limits).await?;
             if lines == 0 {
                 return Ok(());
             }
@@ -94,8 +98,8 @@ impl Pipeline<'_> {
     }
 }
 
-/// Waits until consumers can read the last transaction. The coordinator confirms a commit before it writes the markers, so the next
-/// command could miss its records. An error only ends the wait.
+/// Waits until consumers can read the last transaction. The coordinator confirms a commit before it
+/// writes the markers, so the next command could miss its records. An error only ends the wait.
 pub(super) async fn wait_for_markers(admin: &Admin, id: &str) {
     while let Ok(described) = admin.describe_transactions([id]).await
         && described.one().is_ok_and(|transaction| transaction.state.starts_with("Prepare"))

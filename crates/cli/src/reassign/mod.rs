@@ -23,7 +23,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Outcome> {
     let running = moves_in_progress(admin).await?;
     let has_plan = args.file.is_some() || !args.brokers.is_empty();
-    let mut moves = if has_plan { planned_moves(admin, args, &running).await? } else { running.clone() };
+    let mut moves =
+        if has_plan { planned_moves(admin, args, &running).await? } else { running.clone() };
     if args.cancel {
         let selected = select_partitions(admin, &args.topic).await?;
         moves.retain(|at, _| args.topic.is_empty() || selected.binary_search(at).is_ok());
@@ -38,9 +39,8 @@ pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Ou
     let throttled: Moves = running.into_iter().chain(moves.clone()).collect();
     if let Some(rate) = rate {
         throttle::set(admin, &throttled, rate).await?;
-        say(
-            "if this command ends before the move, remove the throttle with `milena topics reassign --clear-throttle`",
-        );
+        say("if this command ends before the move, remove the throttle with `milena topics \
+             reassign --clear-throttle`");
     }
     let targets = moves
         .iter()
@@ -51,8 +51,11 @@ pub(crate) async fn run(admin: &Admin, args: &ReassignArgs) -> anyhow::Result<Ou
         outcome = follow(admin, &moves, args.common.json).await?;
     }
     if args.clear_throttle {
-        throttle::clear(admin, admin.list_topics().await?.iter().map(|topic| topic.name.as_str()).collect())
-            .await?;
+        throttle::clear(
+            admin,
+            admin.list_topics().await?.iter().map(|topic| topic.name.as_str()).collect(),
+        )
+        .await?;
     } else if rate.is_some() {
         throttle::clear(admin, throttled.keys().map(|at| &*at.topic).collect()).await?;
     }
@@ -80,8 +83,13 @@ async fn follow(admin: &Admin, moves: &Moves, is_json: bool) -> anyhow::Result<O
             (moves.len(), moves.len() - running.len(), bytes_left(admin, &running).await?);
         if printed.replace((done, left)) != Some((done, left)) {
             match is_json {
-                true => print_lines([json!({ "partitions": total, "done": done, "bytes_left": left })])?,
-                false => print(&format!("{done} of {total} partitions done, {} left to copy\n", size(left)))?,
+                true => {
+                    print_lines([json!({ "partitions": total, "done": done, "bytes_left": left })])?
+                }
+                false => print(&format!(
+                    "{done} of {total} partitions done, {} left to copy\n",
+                    size(left)
+                ))?,
             };
         }
         if running.is_empty() {
@@ -91,7 +99,8 @@ async fn follow(admin: &Admin, moves: &Moves, is_json: bool) -> anyhow::Result<O
     }
 }
 
-/// Checks that no other client has cancelled the moves. Kafka's brokers learn of their end a little after the controller.
+/// Checks that no other client has cancelled the moves. Kafka's brokers learn of their end a little
+/// after the controller.
 async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
     for _ in 0..20 {
         let current = plan::replicas_of(admin, moves.keys()).await?;
@@ -100,13 +109,18 @@ async fn verify(admin: &Admin, moves: &Moves) -> anyhow::Result<Outcome> {
         }
         tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
-    say("some partitions do not have the planned replicas: their reassignment was cancelled or replaced");
+    say("some partitions do not have the planned replicas: their reassignment was cancelled or \
+         replaced");
     Ok(Outcome::Failed)
 }
 
 async fn bytes_left(admin: &Admin, running: &Moves) -> milena::Result<u64> {
     let replicas = running.iter().flat_map(|(at, one)| {
-        one.from.iter().copied().chain(one.added()).map(|id| TopicPartitionReplica::new(at.clone(), id))
+        one.from
+            .iter()
+            .copied()
+            .chain(one.added())
+            .map(|id| TopicPartitionReplica::new(at.clone(), id))
     });
     // A dead broker counts as empty.
     let sizes: BTreeMap<_, _> = admin
@@ -118,7 +132,8 @@ async fn bytes_left(admin: &Admin, running: &Moves) -> milena::Result<u64> {
         })
         .collect();
     let left = running.iter().map(|(at, one)| {
-        let size_on = |id| sizes.get(&TopicPartitionReplica::new(at.clone(), id)).copied().unwrap_or(0);
+        let size_on =
+            |id| sizes.get(&TopicPartitionReplica::new(at.clone(), id)).copied().unwrap_or(0);
         let whole = one.from.iter().copied().map(size_on).max().unwrap_or(0);
         one.added().map(|id| whole.saturating_sub(size_on(id))).sum::<u64>()
     });

@@ -43,9 +43,16 @@ struct PlannedPartition {
 
 pub(super) async fn moves_in_progress(admin: &Admin) -> milena::Result<Moves> {
     let moves = admin.list_partition_reassignments().await?.into_iter().map(|(at, one)| {
-        let without =
-            |others: &[NodeId]| one.replicas.iter().copied().filter(|id| !others.contains(id)).collect();
-        (at, ReplicaMove { from: without(&one.adding_replicas), to: without(&one.removing_replicas) })
+        let without = |others: &[NodeId]| {
+            one.replicas.iter().copied().filter(|id| !others.contains(id)).collect()
+        };
+        (
+            at,
+            ReplicaMove {
+                from: without(&one.adding_replicas),
+                to: without(&one.removing_replicas),
+            },
+        )
     });
     Ok(moves.collect())
 }
@@ -55,7 +62,8 @@ pub(super) async fn replicas_of(
     admin: &Admin,
     partitions: impl Iterator<Item = &TopicPartition>,
 ) -> milena::Result<Replicas> {
-    let topics = admin.describe_topics(BTreeSet::from_iter(partitions.map(|at| &at.topic))).await?.all()?;
+    let topics =
+        admin.describe_topics(BTreeSet::from_iter(partitions.map(|at| &at.topic))).await?.all()?;
     let all = topics.iter().flat_map(|topic| partitions_of(topic).zip(&topic.partitions));
     Ok(all.map(|(at, partition)| (at, partition.replicas.clone())).collect())
 }
@@ -66,8 +74,14 @@ pub(super) async fn planned_moves(
     running: &Moves,
 ) -> anyhow::Result<Moves> {
     let targets = match &args.file {
-        Some(path) => read_plan(path).with_context(|| format!("cannot read the plan {}", path.display()))?,
-        None => select_partitions(admin, &args.topic).await?.into_iter().map(|at| (at, Vec::new())).collect(),
+        Some(path) => {
+            read_plan(path).with_context(|| format!("cannot read the plan {}", path.display()))?
+        }
+        None => select_partitions(admin, &args.topic)
+            .await?
+            .into_iter()
+            .map(|at| (at, Vec::new()))
+            .collect(),
     };
     let mut current = replicas_of(admin, targets.keys()).await?;
     let mut moves = Moves::new();
@@ -81,7 +95,8 @@ pub(super) async fn planned_moves(
     }
     let alive = admin.describe_cluster().await?.brokers;
     if args.file.is_none() {
-        let racks = alive.iter().filter_map(|broker| Some((broker.id, broker.rack.as_deref()?))).collect();
+        let racks =
+            alive.iter().filter_map(|broker| Some((broker.id, broker.rack.as_deref()?))).collect();
         spread(&mut moves, &args.brokers, &racks, args.replication_factor.map(usize::from))?;
     }
     moves.retain(|_, one| one.from != one.to);
@@ -107,7 +122,8 @@ fn read_plan(path: &Path) -> anyhow::Result<Replicas> {
     Ok(targets)
 }
 
-/// Sets the targets. The goals, in this order: different racks within a partition, the same number of replicas on each broker, few moves.
+/// Sets the targets. The goals, in this order: different racks within a partition, the same number
+/// of replicas on each broker, few moves.
 fn spread(
     moves: &mut Moves,
     brokers: &[NodeId],
@@ -116,9 +132,9 @@ fn spread(
 ) -> anyhow::Result<()> {
     let mut load: BTreeMap<NodeId, usize> = brokers.iter().map(|id| (*id, 0)).collect();
     let in_same_rack = |id: NodeId, replicas: &[NodeId]| {
-        racks
-            .get(&id)
-            .map_or(0, |rack| replicas.iter().filter(|other| racks.get(other) == Some(rack)).count())
+        racks.get(&id).map_or(0, |rack| {
+            replicas.iter().filter(|other| racks.get(other) == Some(rack)).count()
+        })
     };
     let best_broker = |load: &BTreeMap<NodeId, usize>, taken: &[NodeId]| {
         load.keys()
@@ -173,17 +189,21 @@ mod tests {
         let racks = BTreeMap::from([(1, "a"), (2, "a"), (3, "a"), (4, "b")]);
         for from in [vec![1], vec![1, 2], vec![1, 2, 4]] {
             let one = ReplicaMove { from, to: Vec::new() };
-            let mut moves: Moves = (0..12).map(|id| (TopicPartition::new("t", id), one.clone())).collect();
+            let mut moves: Moves =
+                (0..12).map(|id| (TopicPartition::new("t", id), one.clone())).collect();
             spread(&mut moves, &[1, 2, 3, 4], &racks, Some(2)).unwrap();
-            let replicas = [1, 2, 3, 4].map(|id| moves.values().filter(|one| one.to.contains(&id)).count());
+            let replicas =
+                [1, 2, 3, 4].map(|id| moves.values().filter(|one| one.to.contains(&id)).count());
             assert_eq!(replicas, [4, 4, 4, 12], "{one:?}");
         }
     }
 
     #[test]
     fn only_the_share_of_a_new_broker_moves() {
-        let on_three = |id: i32| ReplicaMove { from: vec![id % 3 + 1, (id + 1) % 3 + 1], to: Vec::new() };
-        let mut moves: Moves = (0..12_000).map(|id| (TopicPartition::new("t", id), on_three(id))).collect();
+        let on_three =
+            |id: i32| ReplicaMove { from: vec![id % 3 + 1, (id + 1) % 3 + 1], to: Vec::new() };
+        let mut moves: Moves =
+            (0..12_000).map(|id| (TopicPartition::new("t", id), on_three(id))).collect();
         spread(&mut moves, &[1, 2, 3, 4], &BTreeMap::new(), None).unwrap();
         assert_eq!(
             [1, 2, 3, 4].map(|id| moves.values().filter(|one| one.to.contains(&id)).count()),

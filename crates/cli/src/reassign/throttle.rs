@@ -1,4 +1,5 @@
-//! Sets and removes the replication throttle (KIP-73), with the same settings as kafka-reassign-partitions.
+//! Sets and removes the replication throttle (KIP-73), with the same settings as
+//! kafka-reassign-partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,8 @@ use milena::admin::{ConfigAlteration, ConfigResource};
 
 use super::plan::Moves;
 
-const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+const RATES: [&str; 2] =
+    ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// The longest value in Kafka's protocol. A longer list is replaced by all replicas of the topic.
@@ -33,11 +35,16 @@ pub(super) async fn set(admin: &Admin, moves: &Moves, rate: i64) -> anyhow::Resu
         .await?
         .into_iter()
         .map(|broker| broker.set(RATES[0], rate.to_string()).set(RATES[1], rate.to_string()));
-    admin.incremental_alter_configs(topics.chain(brokers)).await?.all().context("cannot set the throttle")?;
+    admin
+        .incremental_alter_configs(topics.chain(brokers))
+        .await?
+        .all()
+        .context("cannot set the throttle")?;
     Ok(())
 }
 
-/// Removes the throttle of the topics that no longer move, and that of the brokers if no topic does.
+/// Removes the throttle of the topics that no longer move, and that of the brokers if no topic
+/// does.
 pub(super) async fn clear(admin: &Admin, mut topics: BTreeSet<&str>) -> anyhow::Result<()> {
     let running = admin.list_partition_reassignments().await?;
     for at in running.keys() {
@@ -58,5 +65,8 @@ pub(super) async fn clear(admin: &Admin, mut topics: BTreeSet<&str>) -> anyhow::
 
 async fn live_brokers(admin: &Admin) -> milena::Result<Vec<ConfigAlteration>> {
     let brokers = admin.describe_cluster().await?.brokers;
-    Ok(brokers.iter().map(|broker| ConfigAlteration::new(ConfigResource::Broker(broker.id))).collect())
+    Ok(brokers
+        .iter()
+        .map(|broker| ConfigAlteration::new(ConfigResource::Broker(broker.id)))
+        .collect())
 }

@@ -5,7 +5,9 @@ mod records;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
-use milena::admin::{ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, PerItem, TopicDescription};
+use milena::admin::{
+    ConfigEntry, CreatedTopic, NewTopic, PartitionDescription, PerItem, TopicDescription,
+};
 use milena::{Admin, ErrorCode, ErrorKind};
 use serde_json::{Value, json};
 
@@ -29,15 +31,22 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
     }
     match command {
         TopicsCommand::List(args) => {
-            with_admin(global, Access::Read, &args.properties, async |admin| list(admin, args).await).await
+            with_admin(global, Access::Read, &args.properties, async |admin| {
+                list(admin, args).await
+            })
+            .await
         }
         TopicsCommand::Create(args) => {
-            with_admin(global, Access::Change, &args.properties, async |admin| create(admin, args).await)
-                .await
+            with_admin(global, Access::Change, &args.properties, async |admin| {
+                create(admin, args).await
+            })
+            .await
         }
         TopicsCommand::Describe(args) => {
-            with_admin(global, Access::Read, &args.properties, async |admin| describe(admin, args).await)
-                .await
+            with_admin(global, Access::Read, &args.properties, async |admin| {
+                describe(admin, args).await
+            })
+            .await
         }
         TopicsCommand::Offsets(args) => records::offsets(global, args).await,
         TopicsCommand::Empty(args) => {
@@ -47,8 +56,10 @@ pub(crate) async fn run(global: &Global, command: &TopicsCommand) -> anyhow::Res
             .await
         }
         TopicsCommand::Delete(args) => {
-            with_admin(global, Access::Change, &args.properties, async |admin| delete(admin, args).await)
-                .await
+            with_admin(global, Access::Change, &args.properties, async |admin| {
+                delete(admin, args).await
+            })
+            .await
         }
         TopicsCommand::Alter(args) => {
             with_admin(global, Access::Change, &args.common.properties, async |admin| {
@@ -84,7 +95,8 @@ async fn list(admin: &Admin, args: &ListArgs) -> anyhow::Result<Outcome> {
         say("there are no topics; create one with `milena topics create NAME`, or produce to it");
         return Ok(Outcome::Done);
     }
-    let columns = [("TOPIC", Align::Left), ("PARTITIONS", Align::Right), ("REPLICAS", Align::Right)];
+    let columns =
+        [("TOPIC", Align::Left), ("PARTITIONS", Align::Right), ("REPLICAS", Align::Right)];
     let rows = topics.iter().map(|topic| {
         [topic.name.clone(), topic.partitions.len().to_string(), replicas_of(topic).to_string()]
     });
@@ -102,7 +114,9 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
     for (name, created) in admin.create_topics(topics).await.context("cannot create topics")? {
         match created {
             Ok(created) => report_created(admin, &name, &created).await?,
-            Err(error) if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
+            Err(error)
+                if args.if_not_exists && error.code() == Some(ErrorCode::TOPIC_ALREADY_EXISTS) =>
+            {
                 print(&format!("{name} exists already\n"))?;
             }
             Err(error) => {
@@ -114,9 +128,11 @@ async fn create(admin: &Admin, args: &CreateArgs) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-/// Waits until a broker knows a new topic. Kafka's brokers learn of it after the controller, so the next command of a script could miss it.
+/// Waits until a broker knows a new topic. Kafka's brokers learn of it after the controller, so the
+/// next command of a script could miss it.
 ///
-/// Any other error only ends the wait. `wait_for_leaders` would fail the command if one broker is behind a firewall.
+/// Any other error only ends the wait. `wait_for_leaders` would fail the command if one broker is
+/// behind a firewall.
 async fn wait_until_known(admin: &Admin, name: &str) {
     let started_at = Instant::now();
     while let Err(error) = admin.describe_topics([name]).await.and_then(PerItem::one)
@@ -158,9 +174,12 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
                 continue;
             }
         };
-        // Tolerate a missing permission: a producer's or a consumer's user can see the partitions, but usually not the settings.
+        // Tolerate a missing permission: a producer's or a consumer's user can see the partitions,
+        // but usually not the settings.
         let configs = match admin.describe_topic_configs(&topic.name).await {
-            Ok(configs) => Some(configs.into_iter().filter(|config| !config.is_default).collect::<Vec<_>>()),
+            Ok(configs) => {
+                Some(configs.into_iter().filter(|config| !config.is_default).collect::<Vec<_>>())
+            }
             Err(error) if error.kind() == ErrorKind::NotAuthorized => {
                 say(&format!("cannot describe the settings: {error}"));
                 outcome = Outcome::Failed;
@@ -180,7 +199,9 @@ async fn describe(admin: &Admin, args: &DescribeArgs) -> anyhow::Result<Outcome>
 
 async fn delete(admin: &Admin, args: &DeleteArgs) -> anyhow::Result<Outcome> {
     let mut outcome = Outcome::Done;
-    for (topic, deleted) in admin.delete_topics(args.topics()).await.context("cannot delete topics")? {
+    for (topic, deleted) in
+        admin.delete_topics(args.topics()).await.context("cannot delete topics")?
+    {
         match deleted {
             Ok(()) => {
                 print(&format!("deleted {topic}\n"))?;
@@ -194,9 +215,15 @@ async fn delete(admin: &Admin, args: &DeleteArgs) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-async fn described(admin: &Admin, names: &[&str]) -> anyhow::Result<Vec<anyhow::Result<TopicDescription>>> {
+async fn described(
+    admin: &Admin,
+    names: &[&str],
+) -> anyhow::Result<Vec<anyhow::Result<TopicDescription>>> {
     let topics = admin.describe_topics(names).await.context("cannot describe topics")?;
-    Ok(topics.into_iter().map(|(name, topic)| topic.map_err(|error| topic_error(&name, error))).collect())
+    Ok(topics
+        .into_iter()
+        .map(|(name, topic)| topic.map_err(|error| topic_error(&name, error)))
+        .collect())
 }
 
 fn replicas_of(topic: &TopicDescription) -> usize {
@@ -272,9 +299,9 @@ mod tests {
         (config.name, config.value) = ("retention.ms".to_owned(), Some("1000".to_owned()));
         assert_eq!(
             description(&topic, Some(&[config])),
-            "topic quakes, id AAAAAAAAAAAAAAAAAAAAAA\n\
-             PARTITION  LEADER  EPOCH  REPLICAS  IN SYNC  OFFLINE\n        0       1      4  1,2,3     1,3\n        \
-             1    none      4  1,2,3     1,3      2\nretention.ms=1000\n"
+            "topic quakes, id AAAAAAAAAAAAAAAAAAAAAA\nPARTITION  LEADER  EPOCH  REPLICAS  IN \
+             SYNC  OFFLINE\n        0       1      4  1,2,3     1,3\n        1    none      4  \
+             1,2,3     1,3      2\nretention.ms=1000\n"
         );
         assert!(description(&topic, Some(&[])).ends_with("all settings are the defaults\n"));
         let json = description_as_json(&topic, Some(&[]));

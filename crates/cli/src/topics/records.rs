@@ -43,13 +43,16 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
         known_ranges(&admin, &select_partitions(&admin, &args.selectors.all()).await?).await?;
     let (column, numbers) = if args.count {
         let mut settings = properties.of(ClientKind::Consumer);
-        // Fail instead of resetting the position. After a reset, the count would be wrong, or would wait for an offset that the log no
-        // longer has.
+        // Fail instead of resetting the position. After a reset, the count would be wrong, or would
+        // wait for an offset that the log no longer has.
         settings.push(Property::new("auto.offset.reset", "none"));
         let consumer = client::consumer(cluster, &[client::MISSING_TOPIC_TIMEOUT], &settings)?;
         ("records", count_records(consumer, &logs).await?)
     } else {
-        ("at_most", logs.iter().map(|(at, log)| (at.clone(), log.end.saturating_sub(log.start))).collect())
+        (
+            "at_most",
+            logs.iter().map(|(at, log)| (at.clone(), log.end.saturating_sub(log.start))).collect(),
+        )
     };
     let mut rows: Vec<Value> = Vec::new();
     for ((at, log), number) in logs.iter().zip(numbers.values()) {
@@ -62,14 +65,20 @@ async fn print_offsets(cluster: &Cluster, args: &OffsetsArgs) -> anyhow::Result<
     }
     print_rows(args.common.json, ["topic", "partition", "start", "end", column], rows)?;
     if !args.common.json && !args.count {
-        say("compaction and transactions leave offsets without a record; --count finds the exact number");
+        say("compaction and transactions leave offsets without a record; --count finds the exact \
+             number");
     }
     Ok(outcome)
 }
 
-/// Returns the start and end of the logs. Prints the errors of the other partitions, such as those without a leader.
-async fn known_ranges(admin: &Admin, partitions: &[TopicPartition]) -> anyhow::Result<(LogRanges, Outcome)> {
-    let starts = admin.list_offsets(partitions.iter().map(|at| (at.clone(), OffsetSpec::Earliest))).await?;
+/// Returns the start and end of the logs. Prints the errors of the other partitions, such as those
+/// without a leader.
+async fn known_ranges(
+    admin: &Admin,
+    partitions: &[TopicPartition],
+) -> anyhow::Result<(LogRanges, Outcome)> {
+    let starts =
+        admin.list_offsets(partitions.iter().map(|at| (at.clone(), OffsetSpec::Earliest))).await?;
     let starts: BTreeMap<_, _> = successes(starts).0.into_iter().collect();
     let ends = admin.list_offsets(starts.keys().map(|at| (at.clone(), OffsetSpec::Latest))).await?;
     let mut logs = LogRanges::new();
@@ -89,10 +98,13 @@ async fn count_records(
 ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
     // With read_committed, a consumer stops before an open transaction.
     let readable = consumer.offsets_for(logs.keys().map(|at| (at.clone(), StartAt::End))).await?;
-    let ranges =
-        logs.iter().zip(readable.values()).map(|((at, log), end)| (at.clone(), log.start..log.end.min(*end)));
+    let ranges = logs
+        .iter()
+        .zip(readable.values())
+        .map(|((at, log), end)| (at.clone(), log.start..log.end.min(*end)));
     let mut unfinished: LogRanges = ranges.filter(|(_, range)| !range.is_empty()).collect();
-    consumer.assign(unfinished.iter().map(|(at, range)| (at.clone(), StartAt::Offset(range.start))))?;
+    consumer
+        .assign(unfinished.iter().map(|(at, range)| (at.clone(), StartAt::Offset(range.start))))?;
     let mut counts: BTreeMap<_, _> = logs.keys().map(|at| (at.clone(), 0)).collect();
     while !unfinished.is_empty() {
         let records = consumer.poll().await?.context("the consumer was closed")?;
@@ -130,8 +142,9 @@ pub(super) async fn empty(admin: &Admin, args: &EmptyArgs) -> anyhow::Result<Out
     for of_topic in refused.chunk_by(|a, b| a.topic == b.topic) {
         let topic = &of_topic[0].topic;
         say(&format!(
-            "cannot empty {topic}: POLICY_VIOLATION: its cleanup.policy must include `delete`. Add that with `milena configs alter -t \
-             {topic} --append cleanup.policy=delete`, empty the topic, and undo it with --subtract"
+            "cannot empty {topic}: POLICY_VIOLATION: its cleanup.policy must include `delete`. \
+             Add that with `milena configs alter -t {topic} --append cleanup.policy=delete`, \
+             empty the topic, and undo it with --subtract"
         ));
         outcome = Outcome::Failed;
     }

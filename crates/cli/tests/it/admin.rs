@@ -1,4 +1,5 @@
-//! `milena configs`, `topics alter` and `reassign`, `quorum`, `features`, `log-dirs` and `transactions`.
+//! `milena configs`, `topics alter` and `reassign`, `quorum`, `features`, `log-dirs` and
+//! `transactions`.
 
 use milena::{Producer, Record};
 use milena_broker::protocol::ApiKey;
@@ -31,8 +32,10 @@ fn configs_of_each_resource_are_changed_and_listed() {
     ] {
         sandbox.ok(&words(&format!("configs alter {change}")));
     }
-    let listed: Vec<_> =
-        rows(&sandbox, "configs describe").iter().map(|row| json!([row["type"], row["value"]])).collect();
+    let listed: Vec<_> = rows(&sandbox, "configs describe")
+        .iter()
+        .map(|row| json!([row["type"], row["value"]]))
+        .collect();
     let expected = json!([
         ["topic", "delete,compact"],
         ["broker", null],
@@ -41,7 +44,9 @@ fn configs_of_each_resource_are_changed_and_listed() {
         ["broker-defaults", "7"]
     ]);
     assert_eq!(json!(listed), expected);
-    assert!(sandbox.ok(&words("configs describe -t t")).contains("broker-defaults  retention.ms    7"));
+    assert!(
+        sandbox.ok(&words("configs describe -t t")).contains("broker-defaults  retention.ms    7")
+    );
     assert!(
         sandbox
             .run(&words("configs alter -t t retention.ms=soon"))
@@ -61,7 +66,8 @@ fn admin_39_changed_log_level_takes_effect() {
     sandbox.run_with(&words("produce -t logged"), "x").ok();
     broker.signal(Signal::INT);
     let log = broker.finish().stderr;
-    let created: Vec<_> = log.lines().filter(|line| line.contains("because a client requested")).collect();
+    let created: Vec<_> =
+        log.lines().filter(|line| line.contains("because a client requested")).collect();
     assert!(created.len() == 1 && !created[0].contains("unlogged"), "{log}");
 }
 
@@ -105,10 +111,15 @@ fn quorum_features_and_log_dirs_describe_the_broker() {
     sandbox.ok(&words("topics create -t t -p 2"));
     assert_eq!(rows(&sandbox, "quorum")[0]["nodes"][0]["role"], "leader");
     assert!(
-        rows(&sandbox, "features").iter().any(|row| row["feature"] == "group.version" && row["level"] == 1)
+        rows(&sandbox, "features")
+            .iter()
+            .any(|row| row["feature"] == "group.version" && row["level"] == 1)
     );
     assert!(
-        sandbox.run(&words("features --upgrade group.version=9")).error(1).contains("only supports level 1")
+        sandbox
+            .run(&words("features --upgrade group.version=9"))
+            .error(1)
+            .contains("only supports level 1")
     );
     let dir = &rows(&sandbox, "log-dirs")[0];
     assert!(dir["replicas"] == 2 && dir["total"].as_i64() > Some(0), "{dir}");
@@ -117,7 +128,9 @@ fn quorum_features_and_log_dirs_describe_the_broker() {
 #[tokio::test(flavor = "multi_thread")]
 async fn hanging_transaction_is_found_and_aborted() -> anyhow::Result<()> {
     let (sandbox, cluster) = (Sandbox::new(), EmbeddedCluster::builder().brokers(1).start().await?);
-    let run = |command: &str| rows(&sandbox, &format!("-b {} transactions {command}", cluster.bootstrap()));
+    let run = |command: &str| {
+        rows(&sandbox, &format!("-b {} transactions {command}", cluster.bootstrap()))
+    };
     let mut producer = Producer::builder(cluster.bootstrap())
         .set("transaction.timeout.ms", "600000")
         .transactional("x")
@@ -130,8 +143,9 @@ async fn hanging_transaction_is_found_and_aborted() -> anyhow::Result<()> {
     assert_eq!(run("describe x")[0]["partitions"], json!(["t-0"]));
     let find = "find-hanging --max-transaction-timeout 0s";
     assert!(run(find).is_empty(), "the coordinator knows the transaction");
-    let forget =
-        InterceptAction::change::<ListTransactionsRequest>(|response| response.transaction_states.clear());
+    let forget = InterceptAction::change::<ListTransactionsRequest>(|response| {
+        response.transaction_states.clear()
+    });
     let _guard = cluster.intercept(Intercept::on(ApiKey::ListTransactions), forget)?;
     assert!(run("find-hanging").is_empty(), "it is too young");
     assert_eq!(run(find)[0]["start_offset"], 0);

@@ -25,8 +25,9 @@ fn separators_properties_and_formats() {
     assert_eq!(error, "milena: unknown setting `linger.mss`; did you mean `linger.ms`?");
     let error = sandbox.run(&["produce", "-t", "t", "-X", "linger.ms"]).error(2);
     assert!(error.contains("expected key=value"), "{error}");
-    let error =
-        sandbox.run(&["produce", "-t", "t", "-X", "acks=1", "-X", "enable.idempotence=true"]).error(2);
+    let error = sandbox
+        .run(&["produce", "-t", "t", "-X", "acks=1", "-X", "enable.idempotence=true"])
+        .error(2);
     assert!(error.contains("enable.idempotence"), "{error}");
     let error = sandbox.run(&["consume", "-t", "t", "-f", "%z"]).error(2);
     assert!(error.contains("`%z` is not a valid token"), "{error}");
@@ -38,7 +39,8 @@ fn separators_properties_and_formats() {
     assert!(error.ends_with("needs a group: add -g GROUP"), "{error}");
     let error = sandbox.run(&["broker", "-X", "non.sense=1"]).error(2);
     assert!(error.contains("unknown broker setting `non.sense`"), "{error}");
-    for command in [&["produce", "-t", "t"][..], &["consume", "-t", "t"], &["topics", "list"], &["metadata"]]
+    for command in
+        [&["produce", "-t", "t"][..], &["consume", "-t", "t"], &["topics", "list"], &["metadata"]]
     {
         let twice = ["-b", "a:9092", "-X", "bootstrap.servers=b:9092"];
         let error = sandbox.run(&[command, &twice].concat()).error(2);
@@ -53,16 +55,22 @@ fn invalid_json_ends_the_run_after_the_earlier_records() {
     let sandbox = Sandbox::new();
     let file = sandbox.file("in.jsonl", "{\"k\":1}\n{\"k\":2}\n{\"k\":\n{\"k\":4}\n");
     let end = sandbox.run(&["produce", "-t", "t", "--json-key", "k", file.to_str().unwrap()]);
-    assert!(String::from_utf8_lossy(&end.stdout).starts_with("2 records acknowledged"), "{:?}", end.stdout);
+    assert!(
+        String::from_utf8_lossy(&end.stdout).starts_with("2 records acknowledged"),
+        "{:?}",
+        end.stdout
+    );
     let error = end.error(1);
     assert!(error.contains("in.jsonl:3: not a JSON object"), "{error}");
     assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e", "-f", r"%k\n"]), "1\n2\n");
 
-    let error = sandbox.run_with(&["produce", "-t", "u", "--json-key", "k"], "{\"j\":1}\n").error(1);
+    let error =
+        sandbox.run_with(&["produce", "-t", "u", "--json-key", "k"], "{\"j\":1}\n").error(1);
     assert!(error.starts_with("milena: standard input:1: no field `k`"), "{error}");
 }
 
-/// Returns a socket that does not listen, and an address that refuses connections. While the socket exists, no other test gets that port.
+/// Returns a socket that does not listen, and an address that refuses connections. While the socket
+/// exists, no other test gets that port.
 pub(crate) fn refusing_port() -> (tokio::net::TcpSocket, String) {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
@@ -91,7 +99,10 @@ fn silent_brokers_are_named_while_the_command_waits() {
     let list = format!("{refusing},{silent_address}");
     for (command, limit) in [
         (&["produce", "-t", "t"][..], "60000 ms have passed (max.block.ms)"),
-        (&["produce", "-t", "t", "-X", "max.block.ms=900000"], "900000 ms have passed (max.block.ms)"),
+        (
+            &["produce", "-t", "t", "-X", "max.block.ms=900000"],
+            "900000 ms have passed (max.block.ms)",
+        ),
         (&["consume", "-t", "t"], "60000 ms have passed (default.api.timeout.ms)"),
         (&["topics", "list", "-X", "default.api.timeout.ms=70000"], "70000 ms have passed"),
         (&["metadata"], "60000 ms have passed (default.api.timeout.ms)"),
@@ -125,8 +136,12 @@ fn refused_connection_ends_a_command_before_its_timeout() {
         let _open_input = running.stdin();
         let Finished { status, stderr, .. } = running.finish();
         assert_eq!(status.code(), Some(1), "{stderr}");
-        for part in [address.as_str(), "refused", "to wait for a cluster that is starting", "`milena doctor`"]
-        {
+        for part in [
+            address.as_str(),
+            "refused",
+            "to wait for a cluster that is starting",
+            "`milena doctor`",
+        ] {
             assert!(stderr.contains(part), "{stderr}");
         }
     }
@@ -161,8 +176,9 @@ fn topics_and_partitions_that_are_not_there() {
     assert!(error.starts_with("milena: there is no topic nope;"), "{error}");
     let error = sandbox.run(&["consume", "-t", "t", "-p", "7", "-e"]).error(1);
     assert!(error.contains('7') && error.contains('t'), "{error}");
-    let error =
-        sandbox.run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=3000"], "a\n").error(1);
+    let error = sandbox
+        .run_with(&["produce", "-t", "t", "-p", "7", "-X", "max.block.ms=3000"], "a\n")
+        .error(1);
     assert!(error.contains("7") && error.contains("[0, 1)"), "{error}");
     let error = sandbox.run_with(&["produce", "-t", "no good"], "a\n").error(1);
     assert!(error.contains("no good"), "{error}");
@@ -180,7 +196,10 @@ fn directory_or_port_in_use_is_an_error() {
     assert!(error.contains("is not a directory"), "{error}");
     let port = bootstrap.rsplit_once(':').unwrap().1;
     let error = sandbox.run(&["broker", "--port", port]).error(1);
-    assert!(error.contains(&broker.id()), "the error must say that the broker is already running: {error}");
+    assert!(
+        error.contains(&broker.id()),
+        "the error must say that the broker is already running: {error}"
+    );
     for brokers in [&[][..], &["--brokers", "1"], &["--brokers", "3"]] {
         let command = [&["broker", "--port", port, "--data", "elsewhere"], brokers].concat();
         let error = sandbox.run(&command).error(1);
@@ -191,7 +210,8 @@ fn directory_or_port_in_use_is_an_error() {
 
 #[test]
 fn escape_sequence_in_an_error_of_the_broker_is_escaped() {
-    let error = Sandbox::new().run(&["topics", "create", "-t", "t", "-c", "\x1b]0;T\x07=1"]).error(1);
+    let error =
+        Sandbox::new().run(&["topics", "create", "-t", "t", "-c", "\x1b]0;T\x07=1"]).error(1);
     assert!(error.contains(r"\u001b]0;T\u0007") && !error.contains(char::is_control), "{error:?}");
 }
 
@@ -200,7 +220,10 @@ fn directory_of_a_single_broker_names_the_way_to_a_cluster() {
     let sandbox = Sandbox::new();
     sandbox.ok(&["topics", "create", "-t", "t"]);
     assert!(
-        sandbox.run(&["broker", "--secured", "-p", "0"]).error(2).contains("another data directory (--data)")
+        sandbox
+            .run(&["broker", "--secured", "-p", "0"])
+            .error(2)
+            .contains("another data directory (--data)")
     );
     assert!(sandbox.run(&["cluster", "status"]).error(1).contains("--data NEW_DIR"));
 }
@@ -212,13 +235,17 @@ fn directory_of_another_program_is_not_changed() {
         let path = sandbox.data().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, "precious").unwrap();
-        for command in
-            [&["produce", "-t", "t"][..], &["broker", "-p", "0"], &["broker", "--brokers", "3", "-p", "0"]]
-        {
+        for command in [
+            &["produce", "-t", "t"][..],
+            &["broker", "-p", "0"],
+            &["broker", "--brokers", "3", "-p", "0"],
+        ] {
             let error = sandbox.run(command).error(1);
             assert!(error.contains("directory with --data"), "{error}");
         }
-        assert!(sandbox.run(&["topics", "list"]).stderr.contains("has no data of the embedded broker"));
+        assert!(
+            sandbox.run(&["topics", "list"]).stderr.contains("has no data of the embedded broker")
+        );
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "precious");
         assert_eq!(std::fs::read_dir(sandbox.data()).unwrap().count(), 1);
     }

@@ -1,8 +1,10 @@
 //! The commands in README.md and in the chapters of the book.
 //!
-//! The blocks of a chapter that are marked `sh` run as one Bash script, in an empty directory that has links to `examples/` and `crates/`.
-//! A block that needs something from outside, such as a real cluster, `cargo` or a fixed port, or that runs until Ctrl-C, is marked
-//! `sh,no_run`. For such blocks, for lines after a `$` prompt and for code in the text, we check only that what they name exists.
+//! The blocks of a chapter that are marked `sh` run as one Bash script, in an empty directory that
+//! has links to `examples/` and `crates/`. A block that needs something from outside, such as a
+//! real cluster, `cargo` or a fixed port, or that runs until Ctrl-C, is marked `sh,no_run`. For
+//! such blocks, for lines after a `$` prompt and for code in the text, we check only that what they
+//! name exists.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +14,8 @@ use crate::support::Sandbox;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
-/// Runs before the blocks of a chapter. It stops at the first failure, and ends the jobs that a chapter leaves in the background.
+/// Runs before the blocks of a chapter. It stops at the first failure, and ends the jobs that a
+/// chapter leaves in the background.
 const PRELUDE: &str = r#"
 set -euo pipefail
 trap 'echo "failed: $BASH_COMMAND" >&2' ERR
@@ -31,16 +34,22 @@ fn chapters() -> Vec<(String, String)> {
     let paths = paths_in(&root.join("docs")).chain([root.join("README.md")]);
     paths
         .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
-        .map(|path| (path.file_name().unwrap().display().to_string(), fs::read_to_string(path).unwrap()))
+        .map(|path| {
+            (path.file_name().unwrap().display().to_string(), fs::read_to_string(path).unwrap())
+        })
         .collect()
 }
 
 /// Returns the marker and the code of each fenced block.
 pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').expect("a line after a fence"))
+    text.split("```")
+        .skip(1)
+        .step_by(2)
+        .map(|block| block.split_once('\n').expect("a line after a fence"))
 }
 
-/// Splits shell code into commands, and those into words without their quotes. Variables are not expanded.
+/// Splits shell code into commands, and those into words without their quotes. Variables are not
+/// expanded.
 fn commands(code: &str) -> Vec<Vec<String>> {
     let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), None::<String>);
     let code = code.replace("\\\n", " ").replace(" 2>", " >") + "\n";
@@ -68,7 +77,8 @@ fn commands(code: &str) -> Vec<Vec<String>> {
 
 /// Returns the arguments up to `--` if this command runs `milena`.
 fn milena_arguments(words: &[String]) -> Option<Vec<&str>> {
-    let is_prefix = |word: &&str| word.contains('=') || ["if", "then", "until", "do", "!"].contains(word);
+    let is_prefix =
+        |word: &&str| word.contains('=') || ["if", "then", "until", "do", "!"].contains(word);
     let words: Vec<_> = words.iter().map(String::as_str).skip_while(is_prefix).collect();
     let (["milena", arguments @ ..] | ["cargo", "run", "--", arguments @ ..]) = &words[..] else {
         return None;
@@ -87,7 +97,8 @@ fn example_exists(name: &str) -> bool {
 
 /// Returns what is wrong with a command, without running it.
 ///
-/// A fragment is code within a sentence. It may have placeholders and lack values, so only its subcommands and options must be right.
+/// A fragment is code within a sentence. It may have placeholders and lack values, so only its
+/// subcommands and options must be right.
 fn mistake(sandbox: &Sandbox, words: &[String], is_fragment: bool) -> Option<String> {
     for pair in words.windows(2) {
         if pair[0] == "--example" && pair[1] != "NAME" && !example_exists(&pair[1]) {
@@ -95,8 +106,9 @@ fn mistake(sandbox: &Sandbox, words: &[String], is_fragment: bool) -> Option<Str
         }
     }
     for path in words.iter().filter_map(|word| word.rsplit('=').next()) {
-        let is_ours =
-            ["crates/", "examples/", "interop/", "release/"].iter().any(|top| path.starts_with(top));
+        let is_ours = ["crates/", "examples/", "interop/", "release/"]
+            .iter()
+            .any(|top| path.starts_with(top));
         if is_ours && !path.contains('*') && !Path::new(REPOSITORY).join(path).exists() {
             return Some(format!("there is no file `{path}`"));
         }
@@ -104,7 +116,8 @@ fn mistake(sandbox: &Sandbox, words: &[String], is_fragment: bool) -> Option<Str
     // The parser reads from left to right, so it reports a wrong word before it reaches `--help`.
     let parsed = sandbox.run(&[milena_arguments(words)?, vec!["--help"]].concat());
     let error = parsed.stderr.lines().next().unwrap_or_default();
-    let is_unknown = error.contains("unexpected argument") || error.contains("unrecognized subcommand");
+    let is_unknown =
+        error.contains("unexpected argument") || error.contains("unrecognized subcommand");
     (is_unknown || !(is_fragment || parsed.status.success())).then(|| error.to_owned())
 }
 
@@ -133,14 +146,20 @@ fn commands_name_only_options_examples_and_files_that_exist() {
     let mut found = BTreeSet::new();
     for (name, text) in chapters() {
         let mut add = |code: &str, is_fragment: bool| {
-            found.extend(commands(code).into_iter().map(|words| (name.clone(), words, is_fragment)));
+            found
+                .extend(commands(code).into_iter().map(|words| (name.clone(), words, is_fragment)));
         };
         for (marker, code) in blocks(&text) {
             if marker == "sh,no_run" {
                 add(code, false);
             }
-            assert!(!["bash", "shell"].contains(&marker), "{name}: mark the block `sh` or `sh,no_run`");
-            code.lines().filter_map(|line| line.strip_prefix("$ ")).for_each(|line| add(line, false));
+            assert!(
+                !["bash", "shell"].contains(&marker),
+                "{name}: mark the block `sh` or `sh,no_run`"
+            );
+            code.lines()
+                .filter_map(|line| line.strip_prefix("$ "))
+                .for_each(|line| add(line, false));
         }
         for prose in text.split("```").step_by(2) {
             for fragment in prose.split('`').skip(1).step_by(2) {

@@ -39,7 +39,11 @@ fn ipv6_address_is_printed_in_the_format_of_b() {
         let bootstrap = broker.first_line();
         assert!(bootstrap.starts_with("[::1]:"), "{bootstrap}");
         sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\n").ok();
-        assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\n", "joined by its data directory");
+        assert_eq!(
+            sandbox.ok(&["consume", "-t", "t", "-e"]),
+            "a\n",
+            "joined by its data directory"
+        );
     }
 }
 
@@ -48,7 +52,13 @@ fn ipv6_address_is_printed_in_the_format_of_b() {
 fn broker_that_is_still_starting_ends_on_sigterm() {
     let sandbox = Sandbox::new();
     fs::create_dir_all(sandbox.data()).unwrap();
-    assert!(Command::new("mkfifo").arg(sandbox.data().join("controller.json")).status().unwrap().success());
+    assert!(
+        Command::new("mkfifo")
+            .arg(sandbox.data().join("controller.json"))
+            .status()
+            .unwrap()
+            .success()
+    );
     let broker = sandbox.start(&["broker", "--port", "0"]);
     while !sandbox.data().join(".lock").exists() {
         thread::yield_now();
@@ -77,7 +87,8 @@ fn acknowledged_records_survive_a_killed_broker_process() {
     let (broker, bootstrap) = sandbox.broker("0");
     sandbox.ok(&["topics", "create", "-t", "quakes"]);
     let port = bootstrap.rsplit_once(':').unwrap().1.to_owned();
-    let mut producer = sandbox.start(&["produce", "-b", &bootstrap, "-t", "quakes", "--json-key", "net"]);
+    let mut producer =
+        sandbox.start(&["produce", "-b", &bootstrap, "-t", "quakes", "--json-key", "net"]);
     let mut stdin = producer.stdin();
     let (before, after) = lines.split_at(900);
     for line in before {
@@ -167,10 +178,12 @@ fn truncation_during_recovery_is_logged() {
 fn metrics_09_page_has_the_metrics_of_all_brokers() {
     for (more, last_broker) in [(&[][..], 1), (&["--brokers", "2"], 2)] {
         let sandbox = Sandbox::new();
-        let mut broker = sandbox.start(&[&["broker", "--port", "0", "--metrics", "0"], more].concat());
+        let mut broker =
+            sandbox.start(&[&["broker", "--port", "0", "--metrics", "0"], more].concat());
         let (announcement, bootstrap) = (broker.first_error(), broker.first_line());
         sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], "a\nb\n").ok();
-        let connect = || std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
+        let connect =
+            || std::net::TcpStream::connect(announcement.split('/').nth(2).unwrap()).unwrap();
         let _idle_sockets: Vec<_> = std::iter::repeat_with(connect).take(40).collect();
         let [page, refusal] = ["localhost", "example.com"].map(|host| {
             let mut stream = connect();
@@ -178,11 +191,14 @@ fn metrics_09_page_has_the_metrics_of_all_brokers() {
             std::io::read_to_string(stream).unwrap()
         });
         assert!(refusal.starts_with("HTTP/1.1 421"), "{refusal}");
-        let records =
-            page.lines().find(|line| line.starts_with("kafka_server_brokertopicmetrics_messagesin_total"));
+        let records = page
+            .lines()
+            .find(|line| line.starts_with("kafka_server_brokertopicmetrics_messagesin_total"));
         assert!(records.is_some_and(|line| line.ends_with("topic=\"t\"} 2")), "{page}");
         assert!(
-            page.contains(&format!("kafka_server_replicamanager_leadercount{{broker=\"{last_broker}\"}}")),
+            page.contains(&format!(
+                "kafka_server_replicamanager_leadercount{{broker=\"{last_broker}\"}}"
+            )),
             "{page}"
         );
     }
@@ -200,13 +216,20 @@ fn settings_of_a_start(sandbox: &Sandbox, options: &str) -> String {
 
 /// Returns the settings of broker 1, with single spaces between the columns.
 fn broker_settings(sandbox: &Sandbox) -> String {
-    sandbox.ok(&words("configs describe --broker 1 --all")).split_whitespace().collect::<Vec<_>>().join(" ")
+    sandbox
+        .ok(&words("configs describe --broker 1 --all"))
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[track_caller]
 fn assert_settings(settings: &str, expected: &[&str]) {
     for setting in expected {
-        assert!(settings.contains(&format!(" {} ", setting.replace('=', " "))), "{setting} in {settings}");
+        assert!(
+            settings.contains(&format!(" {} ", setting.replace('=', " "))),
+            "{setting} in {settings}"
+        );
     }
 }
 
@@ -224,7 +247,10 @@ fn command_01_other_commands_use_the_retention_of_the_directory() {
     assert_settings(&broker_settings(&sandbox), &[&kept[..], &["log.retention.ms=-1"]].concat());
     // A default that the user names replaces the remembered value.
     settings_of_a_start(&sandbox, "-X log.retention.hours=168");
-    assert_settings(&broker_settings(&sandbox), &[&kept[..], &["log.retention.ms=604800000"]].concat());
+    assert_settings(
+        &broker_settings(&sandbox),
+        &[&kept[..], &["log.retention.ms=604800000"]].concat(),
+    );
 }
 
 #[test]
@@ -250,14 +276,19 @@ fn command_02_directory_with_unknown_retention_keeps_everything() {
     );
 }
 
-/// Returns the name and the number of partitions of each topic, and the number of replicas of its first partition.
+/// Returns the name and the number of partitions of each topic, and the number of replicas of its
+/// first partition.
 fn topics_at(sandbox: &Sandbox, bootstrap: &str) -> Vec<(String, usize, usize)> {
     let metadata = sandbox.ok(&["metadata", "--json", "-b", bootstrap]);
     let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
     let length = |list: &serde_json::Value| list.as_array().unwrap().len();
     let describe = |topic: &serde_json::Value| {
         let partitions = &topic["partitions"];
-        (topic["topic"].as_str().unwrap().to_owned(), length(partitions), length(&partitions[0]["replicas"]))
+        (
+            topic["topic"].as_str().unwrap().to_owned(),
+            length(partitions),
+            length(&partitions[0]["replicas"]),
+        )
     };
     metadata["topics"].as_array().unwrap().iter().map(describe).collect()
 }
@@ -267,7 +298,8 @@ fn cluster_03_topics_exist_when_the_address_is_printed() {
     let sandbox = Sandbox::new();
     // The second start finds the topics.
     for _ in 0..2 {
-        let mut broker = sandbox.start(&words("broker --port 0 --topic a:3 --topic b -X num.partitions=2"));
+        let mut broker =
+            sandbox.start(&words("broker --port 0 --topic a:3 --topic b -X num.partitions=2"));
         let topics = topics_at(&sandbox, &broker.first_line());
         assert_eq!(topics, [("a".to_owned(), 3, 1), ("b".to_owned(), 2, 1)]);
         broker.signal(Signal::TERM);
@@ -275,13 +307,17 @@ fn cluster_03_topics_exist_when_the_address_is_printed() {
     }
     let refused = sandbox.run(&words("broker --port 0 --topic c:1:2"));
     assert_eq!((refused.status.code(), refused.stdout.len()), (Some(2), 0));
-    assert!(refused.stderr.contains("cannot create --topic c: INVALID_REPLICATION_FACTOR"), "{refused:?}");
+    assert!(
+        refused.stderr.contains("cannot create --topic c: INVALID_REPLICATION_FACTOR"),
+        "{refused:?}"
+    );
 }
 
 #[test]
 fn cluster_07_cluster_in_memory_writes_no_file() {
     let sandbox = Sandbox::new();
-    let mut cluster = sandbox.start(&words("broker --memory --brokers 2 --port 0 --topic a:3:1 --topic b"));
+    let mut cluster =
+        sandbox.start(&words("broker --memory --brokers 2 --port 0 --topic a:3:1 --topic b"));
     let topics = topics_at(&sandbox, &cluster.first_line());
     assert_eq!(topics, [("a".to_owned(), 3, 1), ("b".to_owned(), 1, 2)]);
     cluster.signal(Signal::TERM);

@@ -19,8 +19,8 @@ const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 
 /// Runs `milena check` with a shell script, in which `$0` is `milena`.
 fn check(sandbox: &Sandbox, options: &str, script: &str) -> (Finished, String) {
-    let finished =
-        sandbox.run(&[&["check"], &words(options)[..], &["--", "sh", "-c", script, MILENA]].concat());
+    let finished = sandbox
+        .run(&[&["check"], &words(options)[..], &["--", "sh", "-c", script, MILENA]].concat());
     let text = String::from_utf8_lossy(&finished.stdout).into_owned();
     (finished, text)
 }
@@ -31,17 +31,28 @@ const APPEND_ROWS: &str =
 
 fn check_rows(sandbox: &Sandbox, options: &[&str]) -> (Option<i32>, String) {
     sandbox.file("lines", (0..100).map(|number| format!("row-{number}\n")).collect::<String>());
-    let common =
-        words("check --topic t:1 --feed t=lines --rate 1000 --scenario crash-before-commit --seed 7");
-    let finished = sandbox.run(&[&common[..], options, &["--", "sh", "-c", APPEND_ROWS, MILENA]].concat());
-    (finished.status.code(), String::from_utf8_lossy(&finished.stdout).into_owned() + &finished.stderr)
+    let common = words(
+        "check --topic t:1 --feed t=lines --rate 1000 --scenario crash-before-commit --seed 7",
+    );
+    let finished =
+        sandbox.run(&[&common[..], options, &["--", "sh", "-c", APPEND_ROWS, MILENA]].concat());
+    (
+        finished.status.code(),
+        String::from_utf8_lossy(&finished.stdout).into_owned() + &finished.stderr,
+    )
 }
 
 #[test]
 fn check_16_rows_that_a_crash_repeats_fail_the_check() {
     let sandbox = Sandbox::new();
-    let options =
-        ["--reset", "rm -f rows", "--observe", "cat rows", "--json=report.json", "--html=report.html"];
+    let options = [
+        "--reset",
+        "rm -f rows",
+        "--observe",
+        "cat rows",
+        "--json=report.json",
+        "--html=report.html",
+    ];
     let (code, text) = check_rows(&sandbox, &options);
     assert_eq!(code, Some(1), "{text}");
     let read = |name| std::fs::read_to_string(sandbox.data().with_file_name(name)).unwrap();
@@ -50,10 +61,16 @@ fn check_16_rows_that_a_crash_repeats_fail_the_check() {
         "Duplicate observed lines",
         "--scenario crash-before-commit --seed 7 -- sh",
     ] {
-        assert!(text.contains(expected) && read("report.html").contains(expected), "{expected}: {text}");
+        assert!(
+            text.contains(expected) && read("report.html").contains(expected),
+            "{expected}: {text}"
+        );
     }
     let json: Value = serde_json::from_str(&read("report.json")).unwrap();
-    assert!(json["runs"][1]["duplicates"].as_u64() > Some(0) && json["runs"][1]["missing"] == 0, "{text}");
+    assert!(
+        json["runs"][1]["duplicates"].as_u64() > Some(0) && json["runs"][1]["missing"] == 0,
+        "{text}"
+    );
 }
 
 #[test]
@@ -62,7 +79,8 @@ fn check_16_forgotten_reset_is_undecided() {
     assert!(code == Some(3) && text.contains("Use --reset"), "{text}");
 }
 
-/// Starts a dependency that takes one line on each connection, and returns its address. It stores the line, unless that is `list` or `clear`.
+/// Starts a dependency that takes one line on each connection, and returns its address. It stores
+/// the line, unless that is `list` or `clear`.
 fn start_store() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -88,19 +106,31 @@ fn check_33_retry_that_is_not_idempotent_fails_at_its_step() {
     let sandbox = Sandbox::new();
     sandbox.file("lines", (0..30).map(|number| format!("row-{number}\n")).collect::<String>());
     sandbox.file("call", "exec 3<>/dev/tcp/$STORE; echo $1 >&3; cat <&3");
-    let service = "\"$0\" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 | while read row; do \
-                   until { echo $row >&3 && read <&3; } 3<>/dev/tcp/$STORE; do :; done; done";
+    let service = "\"$0\" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 | while \
+        read row; do until { echo $row >&3 && read <&3; } 3<>/dev/tcp/$STORE; do :; done; done";
     let options = format!(
-        "check --topic t:1 --feed t=lines --rate 1000 --scenario dependency-loses-response --dependency db={} \
-         --set-env STORE={{db.host}}/{{db.port}}",
+        "check --topic t:1 --feed t=lines --rate 1000 --scenario dependency-loses-response \
+         --dependency db={} --set-env STORE={{db.host}}/{{db.port}}",
         start_store()
     );
-    let scripts =
-        ["--reset", "bash call clear", "--observe", "bash call list", "--", "bash", "-c", service, MILENA];
+    let scripts = [
+        "--reset",
+        "bash call clear",
+        "--observe",
+        "bash call list",
+        "--",
+        "bash",
+        "-c",
+        service,
+        MILENA,
+    ];
     let finished = sandbox.run(&[&words(&options)[..], &scripts].concat());
     let text = String::from_utf8_lossy(&finished.stdout).into_owned() + &finished.stderr;
     assert_eq!(finished.status.code(), Some(1), "{text}");
-    assert!(text.contains("The damage happens when the response to step 1 at db is lost."), "{text}");
+    assert!(
+        text.contains("The damage happens when the response to step 1 at db is lost."),
+        "{text}"
+    );
     assert!(
         finished.stderr.contains("dependency-loses-response has FAILED: Duplicate observed lines"),
         "{text}"
@@ -161,7 +191,8 @@ async fn check_11_crash_leaves_the_partitions_to_the_other_member() -> anyhow::R
         anyhow::Ok(())
     };
     // The cut member may end with an error.
-    let members = async { tokio::join!(read_and_commit(&cluster, "a"), read_and_commit(&cluster, "b")) };
+    let members =
+        async { tokio::join!(read_and_commit(&cluster, "a"), read_and_commit(&cluster, "b")) };
     tokio::select! {
         ended = members => panic!("both members have ended: {ended:?}"),
         tested = test => tested,
@@ -215,10 +246,12 @@ async fn check_01_scenarios_play_their_faults_and_spare_a_sound_client() -> anyh
             (Scenario::Outage, "kill 3"),
         ] {
             let play = cluster.play(scenario, "t").program(&signal);
-            let played = if scenario == Scenario::Outage { play.hold(Duration::ZERO) } else { play }.await?;
+            let played =
+                if scenario == Scenario::Outage { play.hold(Duration::ZERO) } else { play }.await?;
             let report = cluster.report().await?;
             report.assert_clean();
-            let mut faults = report.timeline.faults.iter().filter(|span| span.from_ms >= played.from_ms);
+            let mut faults =
+                report.timeline.faults.iter().filter(|span| span.from_ms >= played.from_ms);
             assert!(
                 faults.clone().all(|span| span.to_ms.is_some()),
                 "{scenario}: {:?}",
@@ -248,11 +281,13 @@ fn check_16_program_creates_its_topic_beside_a_dead_host() {
     assert_eq!(finished.status.code(), Some(0), "{text}{}", finished.stderr);
 }
 
-/// The producer finishes as soon as it is restarted, so the second round of the crash needs a run of its own.
+/// The producer finishes as soon as it is restarted, so the second round of the crash needs a run
+/// of its own.
 #[test]
 fn check_16_round_that_meets_no_request_is_played_in_a_new_run() {
     let script = "seq 100 | \"$0\" -b {bootstrap} produce -t t";
-    let (finished, text) = check(&Sandbox::new(), "--topic t:1 --scenario crash-after-write", script);
+    let (finished, text) =
+        check(&Sandbox::new(), "--topic t:1 --scenario crash-after-write", script);
     assert!(finished.status.success() && text.contains("passed (played 2 times)"), "{text}");
 }
 
@@ -260,7 +295,8 @@ fn check_16_round_that_meets_no_request_is_played_in_a_new_run() {
 #[test]
 fn check_27_options_of_the_comparison_spare_no_topic() {
     let script = "for t in a b c; do seq 10 | \"$0\" -b {bootstrap} produce -t $t; done";
-    let options = "--topic a:1 --topic b:1 --topic c:1 --ignore-topic b --dead-letter-topic c --scenario crash-after-write";
+    let options = "--topic a:1 --topic b:1 --topic c:1 --ignore-topic b --dead-letter-topic c \
+        --scenario crash-after-write";
     let (finished, text) = check(&Sandbox::new(), options, script);
     assert!(finished.status.success() && text.contains("passed (played 3 times)"), "{text}");
     assert!(
@@ -272,9 +308,21 @@ fn check_27_options_of_the_comparison_spare_no_topic() {
 #[test]
 fn check_17_program_that_does_not_work_never_passes() {
     let cases = [
-        ("-j 1", "echo no config; exit 4", 3, "exited 3 times before it began to work", "| no config"),
+        (
+            "-j 1",
+            "echo no config; exit 4",
+            3,
+            "exited 3 times before it began to work",
+            "| no config",
+        ),
         ("-j 1", "true", 3, "the program never connected.", "undecided"),
-        ("-j 1 --timeout 100ms", "trap '' TERM; sleep 600", 3, "the program never connected.", "undecided"),
+        (
+            "-j 1 --timeout 100ms",
+            "trap '' TERM; sleep 600",
+            3,
+            "the program never connected.",
+            "undecided",
+        ),
     ];
     for (options, script, code, first, second) in cases {
         let (finished, text) = check(&Sandbox::new(), options, script);
@@ -344,8 +392,8 @@ fn check_18_kill_of_the_check_ends_the_whole_process_group() {
     // The first record shows that the check has finished the start of the program.
     let script = "exec >pipe; sleep 600 & \"$0\" -b {bootstrap} consume -t t -c 1; wait";
     sandbox.file("lines", "line\n".repeat(3_000));
-    let running =
-        sandbox.start(&[&words("check -j 1 --feed t=lines -- sh -c")[..], &[script, MILENA]].concat());
+    let running = sandbox
+        .start(&[&words("check -j 1 --feed t=lines -- sh -c")[..], &[script, MILENA]].concat());
     let mut lines = BufReader::new(std::fs::File::open(pipe).unwrap()).lines();
     assert_eq!(lines.next().unwrap().unwrap(), "line");
     running.signal(Signal::KILL);
@@ -359,7 +407,8 @@ fn check_49_dependency_is_repaired_after_an_interrupt_and_after_a_kill() {
         sandbox.run_script("mkfifo broken repaired", &[]).ok();
         let read = |pipe| std::fs::read_to_string(sandbox.data().with_file_name(pipe)).unwrap();
 
-        let program = "case {scenario} in reference*) seq 10 | \"$0\" -b {bootstrap} produce -t t;; *) sleep 600;; esac";
+        let program = "case {scenario} in reference*) seq 10 | \"$0\" -b {bootstrap} produce -t \
+            t;; *) sleep 600;; esac";
         let scripts = [
             "--break",
             "echo > broken",
@@ -371,8 +420,9 @@ fn check_49_dependency_is_repaired_after_an_interrupt_and_after_a_kill() {
             program,
             MILENA,
         ];
-        let running =
-            sandbox.start(&[&words("check --topic t:1 --scenario dependency-fails")[..], &scripts].concat());
+        let running = sandbox.start(
+            &[&words("check --topic t:1 --scenario dependency-fails")[..], &scripts].concat(),
+        );
 
         read("broken");
         running.signal(signal);
@@ -384,14 +434,25 @@ fn check_49_dependency_is_repaired_after_an_interrupt_and_after_a_kill() {
 #[test]
 fn check_42_error_of_observe_is_shown_although_its_pipeline_hides_it() {
     let script = "seq 10 | \"$0\" -b {bootstrap} produce -t t";
-    let options =
-        ["check", "--topic", "t:1", "--observe", "cat shop.db | sort", "--", "sh", "-c", script, MILENA];
+    let options = [
+        "check",
+        "--topic",
+        "t:1",
+        "--observe",
+        "cat shop.db | sort",
+        "--",
+        "sh",
+        "-c",
+        script,
+        MILENA,
+    ];
     let finished = Sandbox::new().run(&options);
     let text = String::from_utf8_lossy(&finished.stdout);
     assert!(finished.status.code() == Some(3) && text.contains("cat: shop.db: "), "{text}");
 }
 
-/// In the run with the fault, the last row appears only after the check has stopped the service with SIGTERM and restarted it.
+/// In the run with the fault, the last row appears only after the check has stopped the service
+/// with SIGTERM and restarted it.
 #[test]
 #[ignore = "second tier: it waits for --timeout twice"]
 fn check_51_report_keeps_the_output_from_before_the_restart_that_cures_a_hang() {
@@ -405,16 +466,19 @@ fn check_51_report_keeps_the_output_from_before_the_restart_that_cures_a_hang() 
             trap 'echo still waiting for a lock; touch {dir}/stopped' TERM
         fi
         "$0" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 | grep --line-buffered -vx $lost >> rows"#;
-    let options =
-        words("check --topic t:1 --feed t=lines --rate 1000 --scenario crash-before-commit --timeout 15s");
-    let scripts = ["--reset", "rm -f rows", "--observe", "sort -u rows", "--", "sh", "-c", script, MILENA];
+    let options = words(
+        "check --topic t:1 --feed t=lines --rate 1000 --scenario crash-before-commit --timeout 15s",
+    );
+    let scripts =
+        ["--reset", "rm -f rows", "--observe", "sort -u rows", "--", "sh", "-c", script, MILENA];
 
     let finished = sandbox.run(&[&options[..], &scripts].concat());
     let text = String::from_utf8_lossy(&finished.stdout);
     assert!(text.contains("| still waiting for a lock") && text.contains("| 50"), "{text}");
 }
 
-/// The reader stops fetching during the outage, like one that has a large batch in hand, and only its program's output shows progress.
+/// The reader stops fetching during the outage, like one that has a large batch in hand, and only
+/// its program's output shows progress.
 #[tokio::test]
 #[ignore = "second tier: it outlasts the scenario's timeout"]
 async fn check_07_reader_is_not_stuck_while_its_program_writes() -> anyhow::Result<()> {

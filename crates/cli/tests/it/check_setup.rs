@@ -1,4 +1,5 @@
-//! How `milena check` takes a service and reports to a CI system: containers, samples, logins, milena.toml and JUnit.
+//! How `milena check` takes a service and reports to a CI system: containers, samples, logins,
+//! milena.toml and JUnit.
 
 use milena::{Producer, Record};
 use milena_broker::internal::ClientTraffic;
@@ -11,7 +12,8 @@ use crate::support::{Finished, Sandbox, words};
 
 const MILENA: &str = env!("CARGO_BIN_EXE_milena");
 
-/// Runs `milena check` with a milena.toml, whose commands find `milena` in their `PATH`. Also returns all that it has printed.
+/// Runs `milena check` with a milena.toml, whose commands find `milena` in their `PATH`. Also
+/// returns all that it has printed.
 fn check(sandbox: &Sandbox, file: &str, options: &str) -> (Option<i32>, String) {
     sandbox.file("milena.toml", file);
     let Finished { status, stdout, stderr } =
@@ -27,12 +29,15 @@ fn read(sandbox: &Sandbox, name: &str) -> String {
 fn check_37_secured_service_gets_the_headers_and_the_encoded_keys_of_a_sample() {
     let sandbox = Sandbox::new();
     let line = |id| {
-        let rest = r#""key_encoding":"json","headers":[{"key":"ce_type","value":"paid"}],"payload":null"#;
+        let rest =
+            r#""key_encoding":"json","headers":[{"key":"ce_type","value":"paid"}],"payload":null"#;
         format!("{{\"tstype\":\"create\",\"key\":{{\"id\":{id}}},{rest}}}\n")
     };
     sandbox.file("sample.jsonl", (0..10).map(line).collect::<String>());
-    sandbox
-        .file("key.avsc", r#"{"type": "record", "name": "Key", "fields": [{"name": "id", "type": "int"}]}"#);
+    sandbox.file(
+        "key.avsc",
+        r#"{"type": "record", "name": "Key", "fields": [{"name": "id", "type": "int"}]}"#,
+    );
     let file = r#"
         [check.router]
         command = "exec milena -F {client-properties} consume -t t -g g -X auto.commit.interval.ms=100 --schema-registry {schema-registry} --json >> rows"
@@ -83,7 +88,8 @@ async fn check_38_tool_is_neither_recorded_nor_intercepted() -> anyhow::Result<(
 /// With this `--timeout`, a check that waited for it would outlast the test's own limit.
 #[test]
 fn check_42_mistake_in_the_setup_is_reported_without_the_timeout() {
-    const CONSUME: &str = "exec milena -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100";
+    const CONSUME: &str =
+        "exec milena -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100";
     let login = "-X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
     let cases = [
         ("observe = 'sqlight shop.db'", String::new(), 2, "--observe cannot run"),
@@ -108,7 +114,8 @@ fn check_42_mistake_in_the_setup_is_reported_without_the_timeout() {
             scope.spawn(move || {
                 let sandbox = Sandbox::new();
                 sandbox.file("lines", "a\nb\n");
-                let file = format!("[check.a]\ncommand = '{CONSUME} {options}'\nfeed.t = 'lines'\n{key}");
+                let file =
+                    format!("[check.a]\ncommand = '{CONSUME} {options}'\nfeed.t = 'lines'\n{key}");
                 let (code, text) = check(&sandbox, &file, "--timeout 1h --rate 1000");
                 assert!(code == Some(expected_code) && text.contains(expected), "{file}: {text}");
             });
@@ -127,8 +134,11 @@ fn check_42_request_that_kafka_4_has_removed_makes_the_check_undecided() {
         cat commit > "/dev/tcp/${broker%:*}/${broker#*:}"
         exec milena -b "$broker" consume -t t -g g"#;
     sandbox.file("service.sh", script);
-    let (code, text) =
-        check(&sandbox, "[check.a]\ncommand = 'exec bash service.sh'\nfeed.t = 'lines'", "--timeout 1h");
+    let (code, text) = check(
+        &sandbox,
+        "[check.a]\ncommand = 'exec bash service.sh'\nfeed.t = 'lines'",
+        "--timeout 1h",
+    );
     assert!(code == Some(3) && text.contains("unsupported version 1 of OffsetCommit"), "{text}");
 }
 
@@ -147,8 +157,8 @@ fn check_39_reports_name_the_faults_that_options_have_left_out() {
         [check.shipping]
         command = "false"
     "#;
-    let options =
-        "--quick --skip crash-after-fetch --fail-fast --junit check.xml --set-env API_TOKEN=hunter3";
+    let options = "--quick --skip crash-after-fetch --fail-fast --junit check.xml --set-env \
+        API_TOKEN=hunter3";
     let (code, text) = check(&sandbox, file, options);
     assert_eq!(code, Some(1), "{text}");
     for expected in [
@@ -175,8 +185,8 @@ fn check_39_reports_name_the_faults_that_options_have_left_out() {
 #[test]
 fn check_39_interrupted_check_writes_its_reports() {
     let sandbox = Sandbox::new();
-    let script =
-        "case {scenario} in reference*) seq 10 | \"$0\" -b {bootstrap} produce -t t;; *) sleep 600;; esac";
+    let script = "case {scenario} in reference*) seq 10 | \"$0\" -b {bootstrap} produce -t t;; *) \
+        sleep 600;; esac";
     let options = words("check --topic t:1 --json report.json --junit check.xml -- sh -c");
     let mut running = sandbox.start(&[&options[..], &[script, MILENA]].concat());
     let mut errors = running.error_lines();
@@ -185,10 +195,14 @@ fn check_39_interrupted_check_writes_its_reports() {
     assert_eq!(running.finish().status.code(), Some(130));
     let json: Value = serde_json::from_str(&read(&sandbox, "report.json")).unwrap();
     assert!(json["exit_code"] == 130 && json["runs"][0]["verdict"] == "passed", "{json}");
-    assert!(read(&sandbox, "check.xml").contains("<error message=\"The check ended before this run.\">"));
+    assert!(
+        read(&sandbox, "check.xml")
+            .contains("<error message=\"The check ended before this run.\">")
+    );
 }
 
-/// `interop/check/containers.py` runs a real engine. In this one, a container is a process that survives the end of its client.
+/// `interop/check/containers.py` runs a real engine. In this one, a container is a process that
+/// survives the end of its client.
 #[cfg(target_os = "linux")]
 mod container {
     use std::io::{BufRead as _, BufReader};
@@ -207,7 +221,8 @@ mod container {
 
     fn sandbox_with_engine() -> Sandbox {
         let sandbox = Sandbox::new();
-        // A file that this process has written may still be open in the child of another test, and then cannot be executed.
+        // A file that this process has written may still be open in the child of another test, and
+        // then cannot be executed.
         sandbox.file("engine", ENGINE);
         sandbox.run_script("install engine docker && mkfifo pipe", &[]).ok();
         sandbox.file("container-of-another-program", "");
@@ -243,18 +258,23 @@ mod container {
     fn check_36_end_of_the_check_removes_only_its_own_containers() {
         for signal in [Signal::INT, Signal::KILL] {
             let sandbox = sandbox_with_engine();
-            let options = words("check --container -- ./docker run --network host --name {container} sh -c");
-            let running =
-                sandbox.start(&[&options[..], &["exec >pipe; echo started; exec sleep 600"]].concat());
+            let options =
+                words("check --container -- ./docker run --network host --name {container} sh -c");
+            let running = sandbox
+                .start(&[&options[..], &["exec >pipe; echo started; exec sleep 600"]].concat());
             let mut lines =
-                BufReader::new(std::fs::File::open(sandbox.data().with_file_name("pipe")).unwrap()).lines();
+                BufReader::new(std::fs::File::open(sandbox.data().with_file_name("pipe")).unwrap())
+                    .lines();
             assert_eq!(lines.next().unwrap().unwrap(), "started");
             running.signal(signal);
             assert!(lines.next().is_none(), "the pipe ends with the container");
             running.finish();
             // After `kill -9`, a process that has outlived the check removes the container.
             let deadline = Instant::now() + Duration::from_mins(1);
-            while signal == Signal::KILL && containers(&sandbox).len() > 1 && Instant::now() < deadline {
+            while signal == Signal::KILL
+                && containers(&sandbox).len() > 1
+                && Instant::now() < deadline
+            {
                 std::thread::yield_now();
             }
             assert_eq!(containers(&sandbox), ["container-of-another-program"]);

@@ -23,7 +23,8 @@ fn leader(sandbox: &Sandbox, topic: &str) -> i64 {
 
 fn connect(broker: &Value) -> std::io::Result<TcpStream> {
     let address: SocketAddr = broker["address"].as_str().unwrap().parse().unwrap();
-    // A running broker accepts immediately. A paused one does not accept for longer than the test runs.
+    // A running broker accepts immediately. A paused one does not accept for longer than the test
+    // runs.
     TcpStream::connect_timeout(&address, Duration::from_millis(300))
 }
 
@@ -71,7 +72,10 @@ fn acknowledged_records_survive_a_killed_cluster_process() {
     let gone = sandbox.run(&["cluster", "status"]).error(1);
     assert!(gone.contains("no cluster runs on") && !gone.contains("--brokers"), "{gone}");
     let gone = sandbox.run(&["consume", "-t", "t", "-e"]).error(1);
-    assert!(gone.contains("the cluster of 3 brokers") && gone.contains("milena broker --data"), "{gone}");
+    assert!(
+        gone.contains("the cluster of 3 brokers") && gone.contains("milena broker --data"),
+        "{gone}"
+    );
     // The number of brokers is stored.
     let mut cluster = sandbox.start(&["broker", "--port", "0"]);
     assert_eq!(cluster.first_line().split(',').count(), 3);
@@ -128,7 +132,10 @@ fn fsync_fault_without_fsync_prints_a_hint() {
     let (cluster, _) = sandbox.cluster();
     let done = sandbox.run(&["cluster", "fsync-fails", "2"]);
     assert!(done.status.success(), "{done:?}");
-    assert!(done.stderr.contains("--fsync os") && done.stderr.contains("--fsync every-batch"), "{done:?}");
+    assert!(
+        done.stderr.contains("--fsync os") && done.stderr.contains("--fsync every-batch"),
+        "{done:?}"
+    );
     cluster.signal(Signal::TERM);
     cluster.finish();
     let mut cluster = sandbox.start(&["broker", "--port", "0", "--fsync", "every-batch"]);
@@ -186,7 +193,8 @@ fn impossible_cluster_commands_name_the_reason() {
     assert_eq!(second.status.code(), Some(1));
     assert!(second.stderr.contains("in use"), "{}", second.stderr);
     // Simulate a program with embedded brokers.
-    let (pointer, elsewhere) = (sandbox.data().join("milena.control"), sandbox.data().join("elsewhere"));
+    let (pointer, elsewhere) =
+        (sandbox.data().join("milena.control"), sandbox.data().join("elsewhere"));
     std::fs::rename(&pointer, &elsewhere).unwrap();
     assert!(error(&["status"]).contains("has no control port"), "{}", error(&["status"]));
     std::fs::rename(&elsewhere, &pointer).unwrap();
@@ -213,7 +221,8 @@ fn command_waits_for_brokers_that_start() {
     let patient = starting.start(&["cluster", "status", "--json", "--timeout", "300s"]);
     let error = starting.run(&["cluster", "status", "--timeout", "1500ms"]).error(1);
     assert!(error.contains("may still be starting"), "{error}");
-    std::fs::copy(running.data().join("milena.control"), starting.data().join("milena.control")).unwrap();
+    std::fs::copy(running.data().join("milena.control"), starting.data().join("milena.control"))
+        .unwrap();
     assert_eq!(patient.finish().ok().lines().count(), 3);
 }
 
@@ -230,7 +239,8 @@ fn status_shows_a_failed_disk() {
     assert!((0..10_000).any(|_| shows_failure()));
 }
 
-/// The command's metadata request waits behind its batches. If its response met a closed socket, the reset would destroy those batches.
+/// The command's metadata request waits behind its batches. If its response met a closed socket,
+/// the reset would destroy those batches.
 #[test]
 fn unhealthy_69_produce_with_acks_0_loses_nothing_on_a_slow_link() {
     let sandbox = Sandbox::new();
@@ -240,7 +250,9 @@ fn unhealthy_69_produce_with_acks_0_loses_nothing_on_a_slow_link() {
         sandbox.ok(&["cluster", "throttle", broker, "200000"]);
     }
     let lines: Vec<_> = (0..6_000).map(|number| format!("{number}:{number:0200}\n")).collect();
-    sandbox.run_with(&words("produce t -K : -X acks=0 -X metadata.max.age.ms=100"), lines.concat()).ok();
+    sandbox
+        .run_with(&words("produce t -K : -X acks=0 -X metadata.max.age.ms=100"), lines.concat())
+        .ok();
     sandbox.ok(&["cluster", "heal"]);
     assert_eq!(sandbox.ok(&["consume", "t", "-c", "6000"]).lines().count(), 6_000);
 }

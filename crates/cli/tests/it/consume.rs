@@ -16,7 +16,8 @@ fn start_offsets_and_end_conditions() {
     let sandbox = Sandbox::new();
     numbers(&sandbox, 0..100);
     let back = |options: &str| {
-        let args: Vec<&str> = ["consume", "-t", "t"].into_iter().chain(options.split(' ')).collect();
+        let args: Vec<&str> =
+            ["consume", "-t", "t"].into_iter().chain(options.split(' ')).collect();
         sandbox.ok(&args)
     };
     assert_eq!(back("-c 3"), "0\n1\n2\n");
@@ -108,15 +109,19 @@ fn json_output_has_one_object_per_line() {
     assert!(lines[1]["ts"].as_i64().unwrap() > 1_700_000_000_000);
 }
 
-/// The test does not read the output, so the command is blocked and cannot finish before the topic is deleted.
+/// The test does not read the output, so the command is blocked and cannot finish before the topic
+/// is deleted.
 #[test]
 fn reading_a_deleted_topic_ends_with_an_error() {
     let sandbox = Sandbox::new();
     let (_broker, bootstrap) = sandbox.broker("0");
     let line = "x".repeat(1_000);
-    sandbox.run_with(&["produce", "-b", &bootstrap, "-t", "t"], format!("{line}\n").repeat(3_000)).ok();
+    sandbox
+        .run_with(&["produce", "-b", &bootstrap, "-t", "t"], format!("{line}\n").repeat(3_000))
+        .ok();
     let small = ["-X", "fetch.max.bytes=1", "-X", "milena.missing.topic.timeout.ms=300"];
-    let mut consumer = sandbox.start(&[&["consume", "-b", &bootstrap, "-t", "t", "-e"][..], &small].concat());
+    let mut consumer =
+        sandbox.start(&[&["consume", "-b", &bootstrap, "-t", "t", "-e"][..], &small].concat());
     let mut stdout = consumer.stdout();
     stdout.read_exact(&mut [0; 1_000]).unwrap();
     sandbox.ok(&["topics", "delete", "-b", &bootstrap, "t"]);
@@ -133,11 +138,15 @@ fn command_10_reset_to_the_end_of_a_short_partition_ends() {
     sandbox.ok(&words("topics create t -p 2"));
     sandbox.run_with(&words("produce t -p 0"), "a\nb\n").ok();
     for reset in ["earliest", "latest"] {
-        assert_eq!(sandbox.ok(&words(&format!("consume t -o 1 -e -X auto.offset.reset={reset}"))), "b\n");
+        assert_eq!(
+            sandbox.ok(&words(&format!("consume t -o 1 -e -X auto.offset.reset={reset}"))),
+            "b\n"
+        );
     }
 }
 
-/// The exit code depends on whether a commit meets the old topic, so the test only waits for the end.
+/// The exit code depends on whether a commit meets the old topic, so the test only waits for the
+/// end.
 #[test]
 fn command_10_reading_a_topic_that_is_created_again_ends() {
     let sandbox = Sandbox::new();
@@ -145,7 +154,8 @@ fn command_10_reading_a_topic_that_is_created_again_ends() {
     let lines = format!("{}\n", "x".repeat(1_000)).repeat(1_000);
     sandbox.run_with(&words("produce t -X enable.idempotence=false"), lines).ok();
     let readers = ["-g g", "-X auto.offset.reset=earliest"].map(|options| {
-        let mut consumer = sandbox.start(&words(&format!("consume t -e -X fetch.max.bytes=1 {options}")));
+        let mut consumer =
+            sandbox.start(&words(&format!("consume t -e -X fetch.max.bytes=1 {options}")));
         let mut stdout = consumer.stdout();
         stdout.read_exact(&mut vec![0; 200_000]).unwrap();
         (consumer, stdout)
@@ -160,7 +170,8 @@ fn command_10_reading_a_topic_that_is_created_again_ends() {
     }
 }
 
-/// Creates the topic `t` with three partitions. Each has the values `P.0` to `P.4`, with the timestamps 1000 to 5000.
+/// Creates the topic `t` with three partitions. Each has the values `P.0` to `P.4`, with the
+/// timestamps 1000 to 5000.
 fn three_partitions(sandbox: &Sandbox) {
     sandbox.ok(&words("topics create t -p 3 -c retention.ms=-1"));
     let line = |n: u32| {
@@ -224,6 +235,10 @@ fn topic_and_file_need_no_option() {
 fn warnings_04_command_reports_a_reset() {
     let sandbox = Sandbox::new();
     sandbox.run_with(&words("produce -t t -p 0"), "a\n").ok();
-    let errors = sandbox.run(&words("consume t -p 0 -o 99 -c 1 -X auto.offset.reset=earliest")).stderr;
-    assert!(errors.contains("the position in t-0 was reset from offset 99 to offset 0"), "{errors}");
+    let errors =
+        sandbox.run(&words("consume t -p 0 -o 99 -c 1 -X auto.offset.reset=earliest")).stderr;
+    assert!(
+        errors.contains("the position in t-0 was reset from offset 99 to offset 0"),
+        "{errors}"
+    );
 }

@@ -48,7 +48,8 @@ impl StdioCluster {
             if let Some(index) = self.unread.iter().position(|response| response["id"] == id) {
                 return self.unread.remove(index);
             }
-            self.unread.push(serde_json::from_str(&self.output.next().expect("a response")).unwrap());
+            self.unread
+                .push(serde_json::from_str(&self.output.next().expect("a response")).unwrap());
         }
     }
 
@@ -88,7 +89,8 @@ fn control_01_book_lists_each_command_with_its_fields() {
     for table in page.split("| command | fields |").skip(1) {
         for row in table.lines().skip(2).take_while(|line| line.starts_with('|')) {
             let cells: Vec<&str> = row.split('|').collect();
-            let fields: BTreeSet<_> = quoted(cells[2]).map(|field| field.replace('?', "")).collect();
+            let fields: BTreeSet<_> =
+                quoted(cells[2]).map(|field| field.replace('?', "")).collect();
             documented.extend(quoted(cells[1]).map(|command| (command.to_owned(), fields.clone())));
         }
     }
@@ -102,7 +104,8 @@ fn control_01_book_lists_each_command_with_its_fields() {
     assert_eq!(commands.into_iter().map(with_fields).collect::<BTreeMap<_, _>>(), documented);
 }
 
-/// Whether `actual` has the fields and types of an example. Lists can be longer, and each value can be null.
+/// Whether `actual` has the fields and types of an example. Lists can be longer, and each value can
+/// be null.
 fn has_shape(actual: &Value, example: &Value) -> bool {
     match (actual, example) {
         (_, Value::String(text)) if text == "…" => true,
@@ -121,7 +124,10 @@ fn has_shape(actual: &Value, example: &Value) -> bool {
 
 fn assert_fields_are_in(page: &str, value: &Value) {
     for (key, value) in value.as_object().into_iter().flatten() {
-        assert!(page.contains(&format!("`{key}`")) || page.contains(&format!("\"{key}\":")), "{key}");
+        assert!(
+            page.contains(&format!("`{key}`")) || page.contains(&format!("\"{key}\":")),
+            "{key}"
+        );
         assert_fields_are_in(page, value);
     }
     value.as_array().into_iter().flatten().for_each(|value| assert_fields_are_in(page, value));
@@ -131,21 +137,23 @@ fn assert_fields_are_in(page: &str, value: &Value) {
 fn control_01_examples_of_the_book_run() {
     let page = std::fs::read_to_string(PAGE).unwrap();
     let sandbox = Sandbox::new();
-    let options =
-        "--memory --brokers 3 -X broker.session.timeout.ms=20000 -X group.initial.rebalance.delay.ms=0";
+    let options = "--memory --brokers 3 -X broker.session.timeout.ms=20000 -X \
+        group.initial.rebalance.delay.ms=0";
     let mut cluster = StdioCluster::start(&sandbox, options);
     let (mut consumer, mut compared) = (None, 0);
     for line in page.replace("\n  ", "").lines() {
         if let Some(request) = line.strip_prefix("→ ") {
             if request.contains("wait-for-group") {
                 let settings = "-X client.id=billing-1 -X auto.commit.interval.ms=50";
-                let command = format!("consume -b {} -g billing -t orders {settings}", cluster.bootstrap());
+                let command =
+                    format!("consume -b {} -g billing -t orders {settings}", cluster.bootstrap());
                 consumer = Some(sandbox.start(&words(&command)));
             }
             cluster.send_bytes(request.as_bytes());
         } else if let Some(example) = line.strip_prefix("← ") {
             let example: Value = serde_json::from_str(example).unwrap();
-            let actual = example.get("id").map_or(cluster.hello.clone(), |id| cluster.receive(id.clone()));
+            let actual =
+                example.get("id").map_or(cluster.hello.clone(), |id| cluster.receive(id.clone()));
             let is_equal = |key| actual[key] == example[key];
             assert!(has_shape(&actual, &example), "{actual}\nis not like\n{example}");
             assert!(["ok", "kind", "protocol", "is_clean"].into_iter().all(is_equal), "{actual}");
@@ -162,7 +170,9 @@ fn control_02_end_of_the_input_leaves_nothing() {
     let mut cluster = StdioCluster::start(&sandbox, "--memory --brokers 3 --topic t");
     let wait = json!({ "id": "wait", "command": "wait-for-records", "topic": "t", "count": 1, "timeout_ms": LONG_MS });
     cluster.send(&wait);
-    cluster.send(&json!({ "id": "play", "command": "play", "scenario": "outage", "timeout_ms": LONG_MS }));
+    cluster.send(
+        &json!({ "id": "play", "command": "play", "scenario": "outage", "timeout_ms": LONG_MS }),
+    );
     cluster.ok(&json!({ "command": "slow-disk", "broker": 1, "ms": LONG_MS }));
     cluster.ok(&json!({ "command": "black-hole", "broker": 2 }));
     cluster.ok(&json!({ "command": "pause", "broker": 3 }));
@@ -202,7 +212,10 @@ fn control_03_bad_lines_do_not_end_the_process() {
         cluster.send_bytes(line);
         let response = cluster.receive(id);
         let error = response["error"].as_str().unwrap();
-        assert!(response["kind"] == "invalid" && error.contains(text) && error.len() < 5000, "{response}");
+        assert!(
+            response["kind"] == "invalid" && error.contains(text) && error.len() < 5000,
+            "{response}"
+        );
     }
     cluster.ok(&json!({ "command": "delay", "broker": 1, "ms": 1, "for_ms": u64::MAX }));
     assert_eq!(cluster.broker(1)["state"], "running");
@@ -216,8 +229,7 @@ fn control_04_waits_overlap_and_have_a_limit() {
     cluster.send(&wait(1, 3, u64::MAX));
     assert_eq!(cluster.ask(&wait(2, 1, 1))["kind"], "timed-out");
     // Java's producer sends the key `21` to partition 0 of 4.
-    let records =
-        json!([{ "partition": 3, "timestamp": 5 }, { "key": "MjE=", "value": "/wA=" }, { "partition": 3 }]);
+    let records = json!([{ "partition": 3, "timestamp": 5 }, { "key": "MjE=", "value": "/wA=" }, { "partition": 3 }]);
     let produced = cluster.ok(&json!({ "command": "produce", "topic": "t", "records": records }));
     let place = |partition, offset| json!({ "partition": partition, "offset": offset });
     assert_eq!(produced["records"], json!([place(3, 0), place(0, 0), place(3, 1)]));
@@ -226,8 +238,8 @@ fn control_04_waits_overlap_and_have_a_limit() {
         [&read[0]["value"], &read[1]["value"], &read[1]["timestamp"]],
         [&json!("/wA="), &json!(null), &json!(5)]
     );
-    let refused =
-        cluster.ask(&json!({ "command": "produce", "topic": "t", "records": [{}, { "partition": 4 }] }));
+    let refused = cluster
+        .ask(&json!({ "command": "produce", "topic": "t", "records": [{}, { "partition": 4 }] }));
     assert_eq!(refused["kind"], "failed");
     assert_eq!(cluster.ok(&json!({ "command": "records", "topic": "t" }))["records"], read);
 
@@ -246,12 +258,16 @@ fn control_05_stranger_gets_nothing_from_the_port() {
     let sandbox = Sandbox::new();
     let (_cluster, _) = sandbox.cluster();
     let file: Value =
-        serde_json::from_slice(&std::fs::read(sandbox.data().join("milena.control")).unwrap()).unwrap();
+        serde_json::from_slice(&std::fs::read(sandbox.data().join("milena.control")).unwrap())
+            .unwrap();
     let connect = || TcpStream::connect(format!("127.0.0.1:{}", file["port"])).unwrap();
     let _silent: Vec<_> = (0..100).map(|_| connect()).collect();
     let mut stranger = connect();
     stranger
-        .write_all(format!("{}\n{}\n", "0".repeat(32), json!({ "command": "kill", "broker": 1 })).as_bytes())
+        .write_all(
+            format!("{}\n{}\n", "0".repeat(32), json!({ "command": "kill", "broker": 1 }))
+                .as_bytes(),
+        )
         .unwrap();
     let mut received = Vec::new();
     // The end of the connection can be a reset.
@@ -283,8 +299,7 @@ fn control_06_handle_ends_only_its_fault() {
     let wait = |other_than: &Value, in_sync: u32| json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "other_than": other_than, "in_sync": in_sync, "timeout_ms": LONG_MS });
     let leader = cluster.ok(&wait(&json!(null), 3))["leader"].take();
     let kill = cluster.ok(&json!({ "command": "kill", "broker": leader }));
-    let any_leader =
-        json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "timeout_ms": LONG_MS });
+    let any_leader = json!({ "command": "wait-for-leader", "topic": "t", "partition": 0, "timeout_ms": LONG_MS });
     assert_ne!(cluster.ok(&any_leader)["leader"], leader);
     assert_ne!(cluster.ok(&wait(&leader, 2))["leader"], leader);
     let black_hole = cluster.ok(&json!({ "command": "black-hole", "broker": leader }));
@@ -305,18 +320,26 @@ fn control_07_first_line_has_the_logins() {
     let options = |settings: &Value| -> Vec<String> {
         let pairs = settings.as_object().unwrap().iter();
         // Milena takes all of librdkafka's names but one.
-        let option = |(key, value): (&String, &Value)| format!("-X{key}={}", value.as_str().unwrap());
-        pairs.map(option).map(|option| option.replace("ssl.ca.pem", "ssl.truststore.certificates")).collect()
+        let option =
+            |(key, value): (&String, &Value)| format!("-X{key}={}", value.as_str().unwrap());
+        pairs
+            .map(option)
+            .map(|option| option.replace("ssl.ca.pem", "ssl.truststore.certificates"))
+            .collect()
     };
     let run = |command: &str, settings: &Value| {
         let command = format!("{command} -b {}", cluster.bootstrap());
-        let options = options(settings).into_iter().filter(|option| !option.starts_with("-Xbootstrap"));
-        sandbox.run(&words(&command).into_iter().map(str::to_owned).chain(options).collect::<Vec<_>>())
+        let options =
+            options(settings).into_iter().filter(|option| !option.starts_with("-Xbootstrap"));
+        sandbox
+            .run(&words(&command).into_iter().map(str::to_owned).chain(options).collect::<Vec<_>>())
     };
     let (client, admin) = (&cluster.hello["client"], &cluster.hello["admin"]);
     for spelling in ["java", "librdkafka"] {
         assert!(run("topics list", &client[spelling]).ok().contains('t'));
-        assert!(run("users list", &client[spelling]).stderr.contains("CLUSTER_AUTHORIZATION_FAILED"));
+        assert!(
+            run("users list", &client[spelling]).stderr.contains("CLUSTER_AUTHORIZATION_FAILED")
+        );
         assert!(run("users list", &admin[spelling]).ok().contains("client"));
     }
     let password = &client["librdkafka"]["sasl.password"];
@@ -345,8 +368,9 @@ fn control_08_shell_plays_and_shows_the_report() {
     );
 
     sandbox.file("lines", (0..20_000).map(|number| format!("{number}\n")).collect::<String>());
-    let producer = sandbox
-        .start(&words("produce -t t --rate 50 -X enable.idempotence=false -X client.id=careless lines"));
+    let producer = sandbox.start(&words(
+        "produce -t t --rate 50 -X enable.idempotence=false -X client.id=careless lines",
+    ));
     let played = sandbox.ok(&words("cluster play lost-acknowledgements -t t --seed 5"));
     assert!(played.contains("was played with --seed 5"), "{played}");
     producer.kill();
@@ -376,7 +400,8 @@ fn assert_recovered(cluster: &mut StdioCluster) {
 #[test]
 fn control_10_end_of_a_test_ends_any_two_faults_of_a_broker() {
     let sandbox = Sandbox::new();
-    let options = "--memory --brokers 3 --topic t --fsync every-batch -X broker.session.timeout.ms=20000";
+    let options =
+        "--memory --brokers 3 --topic t --fsync every-batch -X broker.session.timeout.ms=20000";
     let mut cluster = StdioCluster::start(&sandbox, options);
     let faults = ["kill", "pause", "black-hole", "fsync-fails"];
     for first in faults {
@@ -415,7 +440,9 @@ fn control_10_end_of_a_test_cancels_its_scenario() {
     sandbox.file("lines", "line\n".repeat(20_000));
     let _producer =
         sandbox.start(&words(&format!("produce -b {} -t t --rate 50 lines", cluster.bootstrap())));
-    cluster.send(&json!({ "id": "play", "command": "play", "scenario": "outage", "hold_ms": LONG_MS }));
+    cluster.send(
+        &json!({ "id": "play", "command": "play", "scenario": "outage", "hold_ms": LONG_MS }),
+    );
     cluster.send(&json!({ "id": "watch", "command": "watch" }));
     while cluster.receive("watch")["brokers"][0]["state"] == "running" {
         assert_eq!(cluster.unread, [] as [Value; 0], "the scenario has ended by itself");
@@ -442,7 +469,10 @@ fn control_11_deleted_topic_comes_back_empty_and_is_no_loss() {
     let delete = json!({ "command": "delete-topic", "topic": "t" });
     for _ in 0..2 {
         cluster.ok(&json!({ "command": "create-topic", "topic": "t" }));
-        assert_eq!(cluster.ok(&json!({ "command": "records", "topic": "t" }))["records"], json!([]));
+        assert_eq!(
+            cluster.ok(&json!({ "command": "records", "topic": "t" }))["records"],
+            json!([])
+        );
         sandbox.run_with(&["produce", "-t", "t", "-b", &cluster.bootstrap()], "a\n").ok();
         let report = cluster.ok(&json!({ "command": "report" }));
         assert_eq!(report["is_clean"], true, "{report}");
@@ -451,20 +481,22 @@ fn control_11_deleted_topic_comes_back_empty_and_is_no_loss() {
     assert_eq!(cluster.ask(&delete)["kind"], "failed");
 }
 
-/// The port is taken, so the error shows that the broker has tried it, and no other test can get in between.
+/// The port is taken, so the error shows that the broker has tried it, and no other test can get in
+/// between.
 #[test]
 fn control_12_port_in_listeners_is_used() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let run =
-        Sandbox::new().run(&words(&format!("broker --stdio --memory -X listeners=PLAINTEXT://{address}")));
+    let run = Sandbox::new()
+        .run(&words(&format!("broker --stdio --memory -X listeners=PLAINTEXT://{address}")));
     assert!(!run.status.success() && run.stderr.contains(&address), "{run:?}");
 }
 
 #[test]
 fn first_line_has_the_protocol_of_a_listener_from_the_settings() {
     let sandbox = Sandbox::new();
-    let options = "--memory -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=PLAIN";
+    let options =
+        "--memory -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=PLAIN";
     let client = &StdioCluster::start(&sandbox, options).hello["client"];
     for (library, key) in [
         ("java", "security.protocol"),

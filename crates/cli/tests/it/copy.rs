@@ -8,7 +8,8 @@ use crate::support::{Finished, Running, Sandbox, earthquakes, words};
 /// A format with all parts of a record except its topic.
 const EVERYTHING: &str = r"%p/%o %T %K[%k] %S[%s] %h\n";
 
-/// Records in three partitions: with null and empty values, duplicate and null headers, and bytes that are not UTF-8.
+/// Records in three partitions: with null and empty values, duplicate and null headers, and bytes
+/// that are not UTF-8.
 const RECORDS: &str = r#"{"partition":2,"ts":1517363399650,"key":"k","payload":"v","headers":["b","1","a",null,"b",""]}
 {"partition":0,"ts":1517363399000,"key":"deleted","payload":null}
 {"partition":0,"ts":0,"key":null,"payload":""}
@@ -25,7 +26,8 @@ fn copy(sandbox: &Sandbox, from: &str, to: &str, consume: &[&str], produce: &[&s
 
 fn everything_in(sandbox: &Sandbox, topic: &str) -> Vec<Vec<u8>> {
     let printed = sandbox.run(&["consume", "-t", topic, "-e", "-f", EVERYTHING]).stdout;
-    let mut records: Vec<_> = printed.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
+    let mut records: Vec<_> =
+        printed.split_inclusive(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
     // Sort, because the order of the partitions may differ.
     records.sort();
     records
@@ -42,22 +44,28 @@ impl Recipe {
     fn new() -> Self {
         let (source, target) = (Sandbox::new(), Sandbox::new());
         let brokers = [source.broker("0"), target.broker("0")];
-        source.ok(&words("topics create -t orders -p 3 -c retention.ms=-1 -c max.message.bytes=3000000"));
+        source.ok(&words(
+            "topics create -t orders -p 3 -c retention.ms=-1 -c max.message.bytes=3000000",
+        ));
         source.run_with(&words("produce orders --json"), RECORDS).ok();
         Self { source, target, brokers }
     }
 
     /// The script exactly as the book has it.
     fn script() -> String {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operations.md"))
-            .unwrap();
+        let page = std::fs::read_to_string(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/operations.md"
+        ))
+        .unwrap();
         let (_, section) = page.split_once("## Copy a topic\n").unwrap();
         let (_, code) = blocks(section).next().unwrap();
         code.to_owned()
     }
 
     fn run(&self, script: &str) -> Finished {
-        self.target.run_script(script, &[("SOURCE", &self.brokers[0].1), ("TARGET", &self.brokers[1].1)])
+        self.target
+            .run_script(script, &[("SOURCE", &self.brokers[0].1), ("TARGET", &self.brokers[1].1)])
     }
 
     fn copied(&self, partition: i32, format: &str) -> String {
@@ -71,7 +79,10 @@ fn command_04_recipe_of_the_book_keeps_all_parts_of_the_records() {
     recipe.run(&Recipe::script()).ok();
     let copied = everything_in(&recipe.target, "orders");
     assert_eq!(copied, everything_in(&recipe.source, "orders"));
-    assert!(copied.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()), "bytes that are no text");
+    assert!(
+        copied.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()),
+        "bytes that are no text"
+    );
     assert!(copied.contains(&b"0/0 1517363399000 7[deleted] -1[] \n".to_vec()), "a tombstone");
 }
 
@@ -87,7 +98,8 @@ fn command_04_recipe_copies_only_committed_records_and_numbers_them_again() {
         assert_eq!(recipe.source.ok(&words(&wait)).trim_end(), value);
         (producer, input)
     };
-    // Partition 1 has one record so far. Each marker takes an offset, and the next producer aborts the open transaction.
+    // Partition 1 has one record so far. Each marker takes an offset, and the next producer aborts
+    // the open transaction.
     let (aborted, _input) = start_transaction("aborted", 1);
     aborted.kill();
     recipe.source.run_with(&produce, "committed\n").ok();
@@ -130,7 +142,10 @@ fn json_lines_contain_complete_records() {
     ] {
         assert!(there.iter().any(|found| found == record.as_bytes()), "{record}");
     }
-    assert!(there.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()), "bytes that are no text");
+    assert!(
+        there.contains(&b"1/0 8 2[\xff\x00] 1[\xfe] h=\xff\n".to_vec()),
+        "bytes that are no text"
+    );
     copy(&sandbox, "a", "b", &["--json"], &["--json"]);
     assert_eq!(everything_in(&sandbox, "b"), there);
 }
@@ -159,8 +174,9 @@ fn copy_may_have_other_partitions() {
     sandbox.ok(&["topics", "create", "-t", "a", "-p", "3"]);
     sandbox.ok(&["produce", "-t", "a", "--json-key", "net", earthquakes().to_str().unwrap()]);
     sandbox.ok(&["topics", "create", "-t", "b", "-p", "1"]);
-    let error =
-        sandbox.run_with(&["produce", "-t", "b", "-J"], "{\"partition\":1,\"payload\":\"\"}\n").error(1);
+    let error = sandbox
+        .run_with(&["produce", "-t", "b", "-J"], "{\"partition\":1,\"payload\":\"\"}\n")
+        .error(1);
     assert!(error.contains("[0, 1)") && error.contains("-p any"), "{error}");
     copy(&sandbox, "a", "b", &["--json"], &["--json", "-p", "any"]);
     let totals = sandbox.ok(&["consume", "-t", "b", "-e", "-f", r"%p\n"]);

@@ -11,13 +11,17 @@ fn advice_has_exit_code_0() {
     let (_broker, bootstrap) = sandbox.broker("0");
     let sound = sandbox.ok(&["doctor"]);
     assert!(sound.starts_with("ADDRESS") && sound.contains(&bootstrap), "{sound}");
-    let summary = "brokers: 1, partitions: 0, faults: 0, advice: 0, skipped: 0\n\
-         not checked: access to a topic (add -t); a group (add -g); transactions (add -X transactional.id=ID)\n";
+    let summary = "brokers: 1, partitions: 0, faults: 0, advice: 0, skipped: 0\nnot checked: \
+        access to a topic (add -t); a group (add -g); transactions (add -X transactional.id=ID)\n";
     assert!(sound.ends_with(summary), "{sound}");
     sandbox.ok(&words("topics create -t t -c min.insync.replicas=2"));
-    let report: Value = serde_json::from_str(&sandbox.ok(&words("doctor -t t -g g --json"))).expect("JSON");
+    let report: Value =
+        serde_json::from_str(&sandbox.ok(&words("doctor -t t -g g --json"))).expect("JSON");
     let finding = &report["findings"][0];
-    assert_eq!(json!([finding["severity"], finding["code"]]), json!(["advice", "min_isr_above_replicas"]));
+    assert_eq!(
+        json!([finding["severity"], finding["code"]]),
+        json!(["advice", "min_isr_above_replicas"])
+    );
     assert!(report["endpoints"][0]["steps"][1]["ms"].is_number(), "{report}");
 }
 
@@ -66,8 +70,8 @@ fn doctor_starts_no_broker_and_refuses_invalid_settings() {
 fn command_that_cannot_connect_points_to_the_doctor() {
     let sandbox = Sandbox::new();
     let ((_socket, refusing), (_broker, plain)) = (refusing_port(), sandbox.broker("0"));
-    let login =
-        "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
+    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X \
+        sasl.password=b";
     for line in [
         format!("topics list -b {refusing} -X default.api.timeout.ms=200"),
         format!("consume -t t -b {refusing} -X default.api.timeout.ms=200"),
@@ -78,7 +82,11 @@ fn command_that_cannot_connect_points_to_the_doctor() {
         format!("produce -t t -b {plain} {login}"),
     ] {
         let end = sandbox.run_with(&words(&line), "a\n");
-        assert!(!end.status.success() && end.stderr.contains("`milena doctor`"), "{line}: {}", end.stderr);
+        assert!(
+            !end.status.success() && end.stderr.contains("`milena doctor`"),
+            "{line}: {}",
+            end.stderr
+        );
     }
 }
 
@@ -86,7 +94,8 @@ fn command_that_cannot_connect_points_to_the_doctor() {
 fn findings(sandbox: &Sandbox, options: &str) -> (Vec<String>, String) {
     let report = sandbox.run(&words(&format!("doctor --json {options}"))).stdout;
     let report: Value = serde_json::from_slice(&report).expect("JSON");
-    let name = |finding: &Value| format!("{} {}", finding["severity"], finding["code"]).replace('"', "");
+    let name =
+        |finding: &Value| format!("{} {}", finding["severity"], finding["code"]).replace('"', "");
     (report["findings"].as_array().expect("a list").iter().map(name).collect(), report.to_string())
 }
 

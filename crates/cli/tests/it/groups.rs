@@ -12,13 +12,15 @@ use crate::support::{Sandbox, words};
 pub(crate) fn with_ten_records() -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.ok(&words("topics create -t t -c retention.ms=-1"));
-    let lines: Vec<_> = (0..10).map(|n| format!("{{\"payload\":\"{n}\",\"ts\":{}}}\n", n * 1_000)).collect();
+    let lines: Vec<_> =
+        (0..10).map(|n| format!("{{\"payload\":\"{n}\",\"ts\":{}}}\n", n * 1_000)).collect();
     sandbox.run_with(&words("produce -t t --json"), lines.concat()).ok();
     sandbox
 }
 
 fn committed(sandbox: &Sandbox) -> Option<i64> {
-    let group: Value = serde_json::from_str(&sandbox.ok(&words("groups describe g --json"))).expect("JSON");
+    let group: Value =
+        serde_json::from_str(&sandbox.ok(&words("groups describe g --json"))).expect("JSON");
     group["partitions"][0]["committed"].as_i64()
 }
 
@@ -49,7 +51,8 @@ fn closed_output_commits_nothing() {
 fn consumer_83_closed_output_still_commits_the_start() {
     let sandbox = with_ten_records();
     sandbox.run_with(&words("produce -t t"), "x".repeat(200_000)).ok();
-    let mut member = sandbox.start(&words("consume -g g -t t -o 10 -X auto.commit.interval.ms=60000"));
+    let mut member =
+        sandbox.start(&words("consume -g g -t t -o 10 -X auto.commit.interval.ms=60000"));
     // The record is larger than a pipe, so its write fails when this end is dropped.
     member.stdout().read_exact(&mut [0; 1]).expect("the start of the record");
     member.finish().ok();
@@ -62,10 +65,12 @@ async fn consumer_83_member_without_its_start_fails() -> anyhow::Result<()> {
     cluster.create_topic("t", 1, 1).await?;
     let loading = InterceptAction::error(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     let _guard = cluster.intercept(Intercept::on(ApiKey::OffsetFetch), loading)?;
-    let line = format!("consume -b {} -g g -t t -o -1 -X default.api.timeout.ms=500", cluster.bootstrap());
+    let line =
+        format!("consume -b {} -g g -t t -o -1 -X default.api.timeout.ms=500", cluster.bootstrap());
     let finished = sandbox.run(&words(&line));
     assert!(
-        !finished.status.success() && finished.stderr.contains("cannot look up the start offset for -o"),
+        !finished.status.success()
+            && finished.stderr.contains("cannot look up the start offset for -o"),
         "{finished:?}"
     );
     Ok(())
@@ -109,7 +114,12 @@ fn pattern_matches_whole_names() {
         assert!(read == "a1\na2\n" || read == "a2\na1\n", "{selection}: {read}");
     }
     sandbox.run(&words("consume -g g --pattern (")).error(2);
-    assert!(sandbox.run(&words("consume -g g -t missing -e")).error(1).contains("there is no topic missing"));
+    assert!(
+        sandbox
+            .run(&words("consume -g g -t missing -e"))
+            .error(1)
+            .contains("there is no topic missing")
+    );
 }
 
 #[test]
@@ -146,7 +156,12 @@ fn reset_reports_that_it_has_changed_offsets() {
 #[test]
 fn reset_does_not_create_a_mistyped_group() {
     let sandbox = with_ten_records();
-    assert!(sandbox.run(&words("groups reset typo -t t --to-latest")).error(1).contains("it does not exist"));
+    assert!(
+        sandbox
+            .run(&words("groups reset typo -t t --to-latest"))
+            .error(1)
+            .contains("it does not exist")
+    );
     assert_eq!(sandbox.ok(&words("groups list --json")), "");
 }
 
@@ -158,14 +173,20 @@ fn delete_removes_offsets_or_the_group() {
     sandbox.ok(&words("groups reset --create g h -t t -t u --to-earliest"));
     assert_eq!(sandbox.ok(&words("groups delete g -t t")), "deleted offsets of g: t:0\n");
     assert!(
-        sandbox.run(&words("groups delete absent h")).error(1).contains("group `absent`: GROUP_ID_NOT_FOUND")
+        sandbox
+            .run(&words("groups delete absent h"))
+            .error(1)
+            .contains("group `absent`: GROUP_ID_NOT_FOUND")
     );
     assert_eq!(
         sandbox.ok(&words("groups list")),
         "GROUP  TYPE     STATE  MEMBERS  LAG\ng      classic  Empty        0    1\n"
     );
     assert!(
-        sandbox.run(&words("groups describe h")).error(1).contains("there is no consumer or share group h")
+        sandbox
+            .run(&words("groups describe h"))
+            .error(1)
+            .contains("there is no consumer or share group h")
     );
 }
 
@@ -196,8 +217,12 @@ async fn lag_shows_deleted_records_and_commits_beyond_the_end() -> milena::Resul
     );
     assert!(squeezed("groups describe ahead").ends_with("t 0 500 10 - - beyond the end"));
     assert!(squeezed("groups describe late").ends_with("t 0 1 10 3 - 6 deleted unread"));
-    let late: Value = serde_json::from_str(&sandbox.ok(&words("groups describe late --json"))).expect("JSON");
-    assert!(late["lag"] == 3 && late["deleted_unread"] == 6 && late["partitions"][0]["start"] == 7, "{late}");
+    let late: Value =
+        serde_json::from_str(&sandbox.ok(&words("groups describe late --json"))).expect("JSON");
+    assert!(
+        late["lag"] == 3 && late["deleted_unread"] == 6 && late["partitions"][0]["start"] == 7,
+        "{late}"
+    );
     Ok(())
 }
 
@@ -213,7 +238,10 @@ fn watch_a_member(protocol: &str) {
     assert_eq!(group["type"], protocol);
     assert_eq!(group["partitions"][0]["member"], group["members"][0]["member"]);
     assert!(
-        sandbox.run(&words("groups reset --create g -t t --to-earliest")).error(1).contains("it has members")
+        sandbox
+            .run(&words("groups reset --create g -t t --to-earliest"))
+            .error(1)
+            .contains("it has members")
     );
     assert!(sandbox.run(&words("groups delete g")).error(1).contains("NON_EMPTY_GROUP"));
     member.signal(Signal::INT);

@@ -1,4 +1,5 @@
-//! The scripts that stand in for Kafka's tools in the container image. `interop/image` tests the image itself.
+//! The scripts that stand in for Kafka's tools in the container image. `interop/image` tests the
+//! image itself.
 
 use crate::support::{Finished, Running, Sandbox, words};
 
@@ -35,8 +36,8 @@ impl Tools {
 #[test]
 fn cluster_12_topics_are_created_listed_and_described_in_kafkas_format() {
     let tools = Tools::start();
-    let create =
-        "kafka-topics $B --create --topic=a.b --part 2 -replication-factor 1 --config retention.ms=5";
+    let create = "kafka-topics $B --create --topic=a.b --part 2 -replication-factor 1 --config \
+        retention.ms=5";
     assert_eq!(tools.output(create), "Created topic a.b.\n");
     assert_eq!(tools.run(create).status.code(), Some(1));
     assert_eq!(tools.output(&format!("{create} --if-not-exists")), "");
@@ -46,7 +47,9 @@ fn cluster_12_topics_are_created_listed_and_described_in_kafkas_format() {
     );
     assert_eq!(tools.output("kafka-topics $B --list --topic 'a.*'"), "a.b\n");
     assert_eq!(
-        tools.output(r"kafka-topics $B --describe --topic a.b | sed 's/TopicId: [^\t]*/TopicId: X/'"),
+        tools.output(
+            r"kafka-topics $B --describe --topic a.b | sed 's/TopicId: [^\t]*/TopicId: X/'"
+        ),
         "Topic: a.b\tTopicId: X\tPartitionCount: 2\tReplicationFactor: 1\tConfigs: retention.ms=5\n\
          \tTopic: a.b\tPartition: 0\tLeader: 1\tReplicas: 1\tIsr: 1\n\
          \tTopic: a.b\tPartition: 1\tLeader: 1\tReplicas: 1\tIsr: 1\n"
@@ -65,7 +68,8 @@ fn cluster_12_health_checks_succeed_only_with_a_broker() {
         ("kafka-cluster cluster-id", "Cluster ID: "),
     ] {
         assert!(tools.output(&format!("{tool} $B")).starts_with(start), "{tool}");
-        let without = tools.run(&format!("{tool} --bootstrap-server localhost:1 --command-config quick"));
+        let without =
+            tools.run(&format!("{tool} --bootstrap-server localhost:1 --command-config quick"));
         assert_eq!(without.status.code(), Some(1), "{tool}");
     }
 }
@@ -75,7 +79,8 @@ fn cluster_12_console_consumer_prints_what_the_console_producer_has_sent() {
     let tools = Tools::start();
     tools.output(r"printf 'k%%1\nl%%a\0b\n' | kafka-console-producer $B --topic t --property parse.key=true --property key.separator=%");
     let consume = "kafka-console-consumer $B --topic t --from-beginning";
-    let format = "--property print.key=true --property print.offset=true --property key.separator=%";
+    let format =
+        "--property print.key=true --property print.offset=true --property key.separator=%";
     assert_eq!(tools.output(&format!("{consume} --max-messages 1 {format}")), "Offset:0%k%1\n");
     // With a timeout, the output passes through the script.
     assert_eq!(
@@ -94,7 +99,10 @@ fn cluster_12_other_options_get_an_error_that_names_our_command() {
         ("kafka-topics $B --alter --topic t", "milena topics"),
         ("kafka-console-producer $B --topic t --property parse.headers=true", "milena produce"),
         ("kafka-console-consumer $B --topic t --formatter Mine", "milena consume"),
-        ("kafka-configs $B --alter --entity-type topics --entity-name t --add-config a=b", "milena configs"),
+        (
+            "kafka-configs $B --alter --entity-type topics --entity-name t --add-config a=b",
+            "milena configs",
+        ),
     ] {
         let error = tools.run(script).stderr;
         assert!(error.contains(&format!("Use {command}")), "{script}: {error}");

@@ -7,8 +7,17 @@ use rustix::process::{Pid, Signal, test_kill_process};
 
 use crate::support::Sandbox;
 
-const SHORT_RUN: [&str; 9] =
-    ["incident", "--duration", "9s", "--request-timeout", "2s", "--interval", "500ms", "--rate", "40"];
+const SHORT_RUN: [&str; 9] = [
+    "incident",
+    "--duration",
+    "9s",
+    "--request-timeout",
+    "2s",
+    "--interval",
+    "500ms",
+    "--rate",
+    "40",
+];
 
 /// The lines of `text` that contain `part`.
 fn lines<'a>(text: &'a str, part: &str) -> Vec<&'a str> {
@@ -33,7 +42,10 @@ fn incident_prints_results_and_writes_a_plot() {
     let file = sandbox.data().with_file_name("incident.svg");
 
     assert!(output.starts_with("On three embedded brokers"), "{output}");
-    assert!(output.contains("request.timeout.ms is 2s instead of 10 s (read each second as 5)"), "{output}");
+    assert!(
+        output.contains("request.timeout.ms is 2s instead of 10 s (read each second as 5)"),
+        "{output}"
+    );
     let fault = lines(&output, "FAULT: the host of broker ");
     let moved = lines(&output, "LEADERS HAVE MOVED: partition → broker ");
     assert_eq!((fault.len(), moved.len()), (1, 1), "{output}");
@@ -66,7 +78,9 @@ fn incident_prints_results_and_writes_a_plot() {
     assert!(output.ends_with("The plot is in ./incident.svg\n"), "{output}");
 
     let svg = plot(&file);
-    for part in ["class=\"line old\"", "class=\"line new\"", "the host dies (", "leaders have moved ("] {
+    for part in
+        ["class=\"line old\"", "class=\"line new\"", "the host dies (", "leaders have moved ("]
+    {
         assert!(svg.contains(part), "{part}: {svg}");
     }
 }
@@ -89,8 +103,10 @@ fn contradicting_arguments_are_rejected() {
 fn external_cluster_runs_the_commands_and_deletes_the_topic() {
     let sandbox = Sandbox::new();
     let (_broker, bootstrap) = sandbox.broker("0");
-    let command = ["incident", "-b", &bootstrap, "--fault", "echo > struck", "--heal", "echo > healed"];
-    let scale = ["--duration", "1500ms", "--fault-at", "500ms", "--svg", "play.svg", "--rate", "20"];
+    let command =
+        ["incident", "-b", &bootstrap, "--fault", "echo > struck", "--heal", "echo > healed"];
+    let scale =
+        ["--duration", "1500ms", "--fault-at", "500ms", "--svg", "play.svg", "--rate", "20"];
     let output = sandbox.ok(&[&command[..], &scale].concat());
     let file = |name: &str| sandbox.data().with_file_name(name);
     assert!(output.contains("FAULT: a host dies by `echo > struck`"), "{output}");
@@ -101,10 +117,14 @@ fn external_cluster_runs_the_commands_and_deletes_the_topic() {
     let topics = sandbox.ok(&["topics", "list", "-b", &bootstrap]);
     assert!(!topics.contains("milena-incident"), "{topics}");
 
-    let failing = ["incident", "-b", &bootstrap, "--fault", "exit 3", "--heal", "echo > healed-again"];
+    let failing =
+        ["incident", "-b", &bootstrap, "--fault", "exit 3", "--heal", "echo > healed-again"];
     let error = sandbox.run(&[&failing[..], &scale].concat()).error(1);
     assert!(error.contains("--fault: the command failed: exit status: 3"), "{error}");
-    assert!(file("healed-again").exists(), "the fault must be repaired although its command failed");
+    assert!(
+        file("healed-again").exists(),
+        "the fault must be repaired although its command failed"
+    );
 
     let not_healed = ["incident", "-b", &bootstrap, "--fault", "true", "--heal", "exit 4"];
     let error = sandbox.run(&[&not_healed[..], &scale].concat()).error(1);
@@ -115,10 +135,12 @@ fn external_cluster_runs_the_commands_and_deletes_the_topic() {
 fn interrupted_run_heals_the_fault() {
     let sandbox = Sandbox::new();
     let (_broker, bootstrap) = sandbox.broker("0");
-    // The fault command is still running when the run is interrupted. It must not take effect after the heal command.
+    // The fault command is still running when the run is interrupted. It must not take effect after
+    // the heal command.
     let fault = "echo $$ > striking; sleep 600";
     let command = ["incident", "-b", &bootstrap, "--fault", fault, "--heal", "echo > healed"];
-    let mut play = sandbox.start(&[&command[..], &["--duration", "10m", "--fault-at", "10ms"]].concat());
+    let mut play =
+        sandbox.start(&[&command[..], &["--duration", "10m", "--fault-at", "10ms"]].concat());
     let mut lines = play.lines();
     assert!(lines.any(|line| line.contains("FAULT: ")));
     let striking = sandbox.data().with_file_name("striking");

@@ -71,14 +71,15 @@ fn cluster_06_kafkas_sample_file_starts_a_broker() {
         let dir = sandbox
             .file("server.properties", SAMPLE.replace("/tmp/", ""))
             .with_file_name("kraft-combined-logs");
-        let mut broker =
-            sandbox.start(&words(&format!("broker server.properties --port 0 --host 127.0.0.1{more}")));
+        let mut broker = sandbox
+            .start(&words(&format!("broker server.properties --port 0 --host 127.0.0.1{more}")));
         let (log, bootstrap) = (broker.error_lines(), broker.first_line());
         assert_eq!(bootstrap.matches("localhost:").count(), brokers, "{bootstrap}");
         assert_serves(&sandbox, &bootstrap);
         let listeners = list(&sandbox, &bootstrap, "listeners");
         assert!(
-            listeners[0].starts_with("PLAINTEXT://127.0.0.1:") && !listeners.concat().contains("CONTROLLER"),
+            listeners[0].starts_with("PLAINTEXT://127.0.0.1:")
+                && !listeners.concat().contains("CONTROLLER"),
             "{listeners:?}"
         );
         broker.signal(Signal::TERM);
@@ -99,12 +100,15 @@ fn cluster_06_variables_of_kafkas_example_start_a_broker() {
     let mut broker = sandbox.start_with_variables(&COMPOSE, &words(line));
     let bootstrap = broker.first_line();
     assert_serves(&sandbox, &bootstrap);
-    assert!(sandbox.ok(&["metadata", "--json", "-b", &bootstrap]).contains("4L6g3nShT-eMCtK--X86sw"));
+    assert!(
+        sandbox.ok(&["metadata", "--json", "-b", &bootstrap]).contains("4L6g3nShT-eMCtK--X86sw")
+    );
     let advertised = list(&sandbox, &bootstrap, "advertised.listeners");
     let [of_host, of_containers] = &advertised[..] else { panic!("{advertised:?}") };
     assert_eq!(*of_host, format!("PLAINTEXT_HOST://{bootstrap}"));
 
-    // Only other containers know the host `broker`, so this client sends a Metadata 0 for all topics itself.
+    // Only other containers know the host `broker`, so this client sends a Metadata 0 for all
+    // topics itself.
     let port: u16 = of_containers.strip_prefix("PLAINTEXT://broker:").unwrap().parse().unwrap();
     let (mut stream, mut start) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), [0; 24]);
     std::io::Write::write_all(&mut stream, b"\0\0\0\x0e\0\x03\0\0\0\0\0\x01\0\0\0\0\0\0").unwrap();
@@ -128,25 +132,35 @@ fn security_57_file_that_cannot_be_honoured_stops_the_start() {
     ] {
         let sandbox = Sandbox::new();
         sandbox.file("server.properties", format!("{SAMPLE}{line}"));
-        let error =
-            sandbox.run(&words(&format!("broker server.properties --port 0 --data data{more}"))).error(2);
+        let error = sandbox
+            .run(&words(&format!("broker server.properties --port 0 --data data{more}")))
+            .error(2);
         assert!(error.contains(expected), "{error}");
     }
-    assert!(Sandbox::new().run(&words("broker missing.properties")).error(2).contains("missing.properties"));
+    assert!(
+        Sandbox::new()
+            .run(&words("broker missing.properties"))
+            .error(2)
+            .contains("missing.properties")
+    );
 }
 
 #[test]
 fn unknown_setting_of_a_file_is_named_but_a_stray_line_is_not() {
     let sandbox = Sandbox::new();
-    sandbox.file("server.properties", "zookeeper.connect=a:1\nMIIEvMARKER==\nnode.id=7\nnum.partitions=many");
-    let mut broker = sandbox.start(&words("broker server.properties --port 0 --memory -X num.partitions=2"));
+    sandbox.file(
+        "server.properties",
+        "zookeeper.connect=a:1\nMIIEvMARKER==\nnode.id=7\nnum.partitions=many",
+    );
+    let mut broker =
+        sandbox.start(&words("broker server.properties --port 0 --memory -X num.partitions=2"));
     let (mut log, bootstrap) = (broker.error_lines(), broker.first_line());
     assert!(sandbox.ok(&["metadata", "--json", "-b", &bootstrap]).contains("\"id\":7"));
     broker.signal(Signal::TERM);
     broker.finish().ok();
-    assert!(
-        log.any(|line| line.ends_with("no effect here: entries that are not settings, zookeeper.connect"))
-    );
+    assert!(log.any(|line| {
+        line.ends_with("no effect here: entries that are not settings, zookeeper.connect")
+    }));
 }
 
 /// Without `--host`, the name would stop the start.
@@ -158,8 +172,8 @@ fn cluster_06_host_overrides_a_listener_whose_name_does_not_resolve() {
         "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
     ];
     let sandbox = Sandbox::new();
-    let mut broker =
-        sandbox.start_with_variables(&variables, &words("broker --from-env --port 0 --host 127.0.0.1"));
+    let mut broker = sandbox
+        .start_with_variables(&variables, &words("broker --from-env --port 0 --host 127.0.0.1"));
     assert_serves(&sandbox, &broker.first_line());
 }
 
@@ -167,27 +181,34 @@ fn cluster_06_host_overrides_a_listener_whose_name_does_not_resolve() {
 fn cluster_11_commands_on_the_data_directory_reach_a_broker_that_advertises_another_address() {
     for more in ["", " --brokers 2"] {
         let sandbox = Sandbox::new();
-        let line = format!("broker --port 0 -X advertised.listeners=PLAINTEXT://outside.invalid:1{more}");
+        let line =
+            format!("broker --port 0 -X advertised.listeners=PLAINTEXT://outside.invalid:1{more}");
         let mut broker = sandbox.start(&words(&line));
         assert!(broker.first_line().starts_with("outside.invalid:1"));
         sandbox.run_with(&["produce", "t"], "a\n").ok();
         assert_eq!(sandbox.ok(&["consume", "t", "-e"]), "a\n");
-        assert_eq!(sandbox.run(&["doctor"]).status.code(), Some(1), "other clients cannot reach it");
+        assert_eq!(
+            sandbox.run(&["doctor"]).status.code(),
+            Some(1),
+            "other clients cannot reach it"
+        );
     }
 }
 
 #[test]
 fn security_57_users_of_a_jaas_file_and_of_bitnami_can_log_in() {
-    let jaas =
-        "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_ada=right; };";
+    let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required \
+        user_ada=right; };";
     let of_jaas = [
         "KAFKA_OPTS=-Xmx1G -Djava.security.auth.login.config=server.conf -Dother=1",
         "KAFKA_SASL_ENABLED_MECHANISMS=PLAIN",
     ];
     let of_bitnami = ["KAFKA_CLIENT_USERS=ada", "KAFKA_CLIENT_PASSWORDS=right"];
-    for (users, mechanism, more) in
-        [(of_jaas, "PLAIN", ""), (of_bitnami, "PLAIN", ""), (of_bitnami, "SCRAM-SHA-512", " --memory")]
-    {
+    for (users, mechanism, more) in [
+        (of_jaas, "PLAIN", ""),
+        (of_bitnami, "PLAIN", ""),
+        (of_bitnami, "SCRAM-SHA-512", " --memory"),
+    ] {
         let sandbox = Sandbox::new();
         sandbox.file("server.conf", jaas);
         let others = [
@@ -197,10 +218,12 @@ fn security_57_users_of_a_jaas_file_and_of_bitnami_can_log_in() {
         let line = format!("broker --from-env{more}");
         let mut broker = sandbox.start_with_variables(&[users, others].concat(), &words(&line));
         let login = format!(
-            "-b {} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username=ada -X sasl.password=",
+            "-b {} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X \
+             sasl.username=ada -X sasl.password=",
             broker.first_line()
         );
-        let create = |password| sandbox.run(&words(&format!("topics create t {login}{password}"))).stderr;
+        let create =
+            |password| sandbox.run(&words(&format!("topics create t {login}{password}"))).stderr;
         let (of_wrong, of_right) = (create("wrong"), create("right"));
         assert!(of_wrong.contains("SASL_AUTHENTICATION_FAILED"), "{of_wrong}");
         assert!(of_right.contains("AUTHORIZATION_FAILED"), "no ACL allows it: {of_right}");
@@ -211,5 +234,8 @@ fn security_57_users_of_a_jaas_file_and_of_bitnami_can_log_in() {
 fn cluster_10_listeners_whose_ports_collide_in_a_cluster_are_refused() {
     let line = "broker --brokers 3 -X listeners=PLAINTEXT://:9092,SSL://:9094";
     let error = Sandbox::new().run(&words(line)).error(2);
-    assert!(error.contains("PLAINTEXT needs the ports 9092 to 9094, but listener SSL has 9094"), "{error}");
+    assert!(
+        error.contains("PLAINTEXT needs the ports 9092 to 9094, but listener SSL has 9094"),
+        "{error}"
+    );
 }

@@ -1,6 +1,7 @@
 //! Tests of the `milena` command.
 //!
-//! They control the command with signals and shell scripts, so they need Unix. On Windows, `release/smoke` tests the command.
+//! They control the command with signals and shell scripts, so they need Unix. On Windows,
+//! `release/smoke` tests the command.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]

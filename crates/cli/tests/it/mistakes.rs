@@ -1,11 +1,13 @@
-//! The command never does something else than was meant: it names its cluster, and it points out arguments that are probably mistakes.
+//! The command never does something else than was meant: it names its cluster, and it points out
+//! arguments that are probably mistakes.
 
 use std::net::TcpListener;
 
 use crate::bad_input::refusing_port;
 use crate::support::{Sandbox, words};
 
-/// Each case is an environment variable, the content of the file `p`, the options, and a part of the error.
+/// Each case is an environment variable, the content of the file `p`, the options, and a part of
+/// the error.
 #[rustfmt::skip]
 const ATTEMPTS_TO_NAME_A_CLUSTER: &[(&str, &str, &str, &str)] = &[
     ("A=", "", "--bootstrap=", "-b is empty"),
@@ -51,9 +53,14 @@ fn command_30_attempt_to_name_a_cluster_never_gets_the_embedded_broker() {
             let line = format!("{command} {options}");
             let end = sandbox.start_with_variable(variable, &words(&line)).finish();
 
-            if end.status.code() != Some(2) || !end.stderr.contains(expected) || sandbox.data().exists() {
-                failures
-                    .push(format!("{variable} {line} with `{file}`: {}: {:.300}", end.status, end.stderr));
+            if end.status.code() != Some(2)
+                || !end.stderr.contains(expected)
+                || sandbox.data().exists()
+            {
+                failures.push(format!(
+                    "{variable} {line} with `{file}`: {}: {:.300}",
+                    end.status, end.stderr
+                ));
             }
         }
     }
@@ -93,7 +100,10 @@ fn command_30_attempt_to_name_a_cluster_never_gets_the_embedded_registry() {
     for setting in ["schema.registry.ulr=http://registry:8081", "basic.auth.user.info=a:b"] {
         for command in ["schemas list", "produce t", "consume t -e", "produce t -b 127.0.0.1:1"] {
             let error = sandbox.run(&words(&format!("{command} -X {setting}"))).error(2);
-            assert!(error.contains("schema.registry.url is not set"), "{command} -X {setting}: {error}");
+            assert!(
+                error.contains("schema.registry.url is not set"),
+                "{command} -X {setting}: {error}"
+            );
         }
     }
 }
@@ -136,7 +146,10 @@ fn command_31_each_change_names_its_cluster() {
 
     for line in ["schemas register s s.avsc", "schemas delete s"] {
         let errors = sandbox.run(&words(line)).stderr;
-        assert!(errors.contains(&format!("using the schema registry at {registry}")), "{line}: {errors}");
+        assert!(
+            errors.contains(&format!("using the schema registry at {registry}")),
+            "{line}: {errors}"
+        );
     }
 
     let errors = sandbox.run(&words("topics create u")).stderr;
@@ -165,14 +178,18 @@ fn command_31_produce_says_when_it_has_created_its_topic() {
     for line in ["produce plain", "produce atomic --transactional-id x"] {
         let topic = words(line)[1];
         let first = sandbox.run_with(&words(line), "a\n").stderr;
-        assert!(first.contains(&format!("created topic {topic} with 1 partition")), "{line}: {first}");
+        assert!(
+            first.contains(&format!("created topic {topic} with 1 partition")),
+            "{line}: {first}"
+        );
 
         let second = sandbox.run_with(&words(line), "a\n").stderr;
         assert!(!second.contains("created"), "{line}: {second}");
     }
 }
 
-/// Each case is a command, its input, and a part of its hint. An empty one means that there must be no hint.
+/// Each case is a command, its input, and a part of its hint. An empty one means that there must be
+/// no hint.
 #[rustfmt::skip]
 const HINTS: &[(&str, &str, &str)] = &[
     ("produce t -H a:b", "v\n", "write -H KEY=VALUE"),
@@ -219,7 +236,8 @@ fn command_32_probable_mistake_gets_a_hint() {
 
     for (line, input, expected) in HINTS {
         let errors = sandbox.run_with(&words(line), input).stderr;
-        let hints = Vec::from_iter(errors.lines().filter(|line| line.starts_with("milena: hint: ")));
+        let hints =
+            Vec::from_iter(errors.lines().filter(|line| line.starts_with("milena: hint: ")));
         let is_right = match hints[..] {
             [] => expected.is_empty(),
             [hint] => !expected.is_empty() && hint.contains(expected),
@@ -273,7 +291,10 @@ fn settings_11_parser_does_not_repeat_a_misplaced_secret() {
         ("users add ada Hunter2", "argument 4"),
         ("topics Hunter2", "argument 2"),
         ("topics list --json=Hunter2", "--json"),
-        ("check --dependency db=postgres://ada:Hunter2@db:5432 -- true", "A URL belongs in --set-env"),
+        (
+            "check --dependency db=postgres://ada:Hunter2@db:5432 -- true",
+            "A URL belongs in --set-env",
+        ),
         ("check --set-env Hunter2 -- true", "NAME=VALUE"),
         // The names of options and commands are no secrets.
         ("topics list --jsn", "'--jsn'"),
@@ -290,7 +311,8 @@ fn command_33_setting_that_waits_for_a_starting_cluster_is_accepted() {
     let (_socket, refusing) = refusing_port();
 
     std::thread::scope(|scope| {
-        for command in ["produce t", "produce t --transactional-id x", "consume t", "replay t", "topics list"]
+        for command in
+            ["produce t", "produce t --transactional-id x", "consume t", "replay t", "topics list"]
         {
             let line = format!("{command} -b {refusing}");
             let sandbox = &sandbox;
@@ -318,8 +340,9 @@ fn command_33_error_for_a_private_ca_names_the_setting_that_trusts_it() {
         |error: &str| error.contains("no trusted CA") || error.contains("no CA certificates");
 
     let mut oauth_broker = sandbox.start(&words(
-        "broker --data oauth -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=OAUTHBEARER \
-         -X sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler",
+        "broker --data oauth -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X \
+         sasl.enabled.mechanisms=OAUTHBEARER -X \
+         sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler",
     ));
     let bootstrap = oauth_broker.first_line();
     let login = format!(
@@ -332,9 +355,13 @@ fn command_33_error_for_a_private_ca_names_the_setting_that_trusts_it() {
     assert!(is_about_the_ca(&error), "{error}");
     assert!(error.contains("the option ssl.truststore.location in sasl.jaas.config"), "{error}");
 
-    let line = format!("schemas list --schema-registry https://{address} -X http.read.timeout.ms=60000");
+    let line =
+        format!("schemas list --schema-registry https://{address} -X http.read.timeout.ms=60000");
     let error = sandbox.run(&words(&line)).stderr;
-    assert!(is_about_the_ca(&error) && error.contains("schema.registry.ssl.truststore.location"), "{error}");
+    assert!(
+        is_about_the_ca(&error) && error.contains("schema.registry.ssl.truststore.location"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -353,12 +380,16 @@ fn connections_66_silent_tunnel_is_named_by_errors_and_the_doctor() {
         ] {
             let sandbox = &sandbox;
             scope.spawn(move || {
-                let doctor = sandbox.start(&words(&format!("doctor -b kafka:9092 -X {setting} --json")));
-                let line = format!("topics list -b kafka:9092 -X {setting} -X default.api.timeout.ms=4000");
+                let doctor =
+                    sandbox.start(&words(&format!("doctor -b kafka:9092 -X {setting} --json")));
+                let line = format!(
+                    "topics list -b kafka:9092 -X {setting} -X default.api.timeout.ms=4000"
+                );
                 let error = sandbox.run(&words(&line)).stderr;
                 assert!(error.contains(&format!("kafka:9092 ({route})")), "{error}");
 
-                let report: serde_json::Value = serde_json::from_slice(&doctor.finish().stdout).unwrap();
+                let report: serde_json::Value =
+                    serde_json::from_slice(&doctor.finish().stdout).unwrap();
                 let finding = &report["findings"][0];
                 assert!(finding["summary"].as_str().unwrap().contains(&route), "{report}");
                 assert!(finding["remedy"].as_str().unwrap().starts_with("First check"), "{report}");

@@ -7,7 +7,8 @@ use rustix::process::Signal;
 
 use crate::support::{Sandbox, earthquake_lines, earthquakes};
 
-/// Groups consumed lines of the form `PARTITION key payload` by key. Each key must be in one partition.
+/// Groups consumed lines of the form `PARTITION key payload` by key. Each key must be in one
+/// partition.
 fn by_key(consumed: &str) -> BTreeMap<String, Vec<String>> {
     let mut partitions = BTreeMap::new();
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -15,7 +16,11 @@ fn by_key(consumed: &str) -> BTreeMap<String, Vec<String>> {
         let mut fields = line.splitn(3, ' ');
         let mut field = || fields.next().expect("three fields").to_owned();
         let (partition, key, payload) = (field(), field(), field());
-        assert_eq!(partitions.entry(key.clone()).or_insert_with(|| partition.clone()), &partition, "{key}");
+        assert_eq!(
+            partitions.entry(key.clone()).or_insert_with(|| partition.clone()),
+            &partition,
+            "{key}"
+        );
         found.entry(key).or_default().push(payload);
     }
     found
@@ -34,7 +39,8 @@ fn earthquakes_by_key() -> BTreeMap<String, Vec<String>> {
 fn earthquakes_are_consumed_unchanged() {
     let sandbox = Sandbox::new();
     let file = earthquakes();
-    let totals = sandbox.ok(&["produce", "-t", "quakes", "--json-key", "net", file.to_str().unwrap()]);
+    let totals =
+        sandbox.ok(&["produce", "-t", "quakes", "--json-key", "net", file.to_str().unwrap()]);
     assert!(totals.starts_with("1,707 records acknowledged, "), "{totals}");
     let to = format!(
         "to topic quakes on the embedded broker on {} (started for this command)",
@@ -55,7 +61,16 @@ fn records_of_a_key_stay_in_order() {
     sandbox.ok(&["topics", "create", "-t", "quakes", "-p", "6"]);
     let file = earthquakes();
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
-        sandbox.ok(&["produce", "-t", "quakes", "--json-key", "net", "-z", codec, file.to_str().unwrap()]);
+        sandbox.ok(&[
+            "produce",
+            "-t",
+            "quakes",
+            "--json-key",
+            "net",
+            "-z",
+            codec,
+            file.to_str().unwrap(),
+        ]);
     }
     let back = sandbox.ok(&["consume", "-t", "quakes", "-e", "-f", r"%p %k %s\n"]);
     let expected = earthquakes_by_key();
@@ -69,8 +84,9 @@ fn records_of_a_key_stay_in_order() {
 #[test]
 fn every_line_is_a_record() {
     let sandbox = Sandbox::new();
-    let totals =
-        sandbox.run_with(&["produce", "-t", "t", "-K", ":"], "k:v\n\nno key\r\n:x\n\u{e9}:y:z\nlast").ok();
+    let totals = sandbox
+        .run_with(&["produce", "-t", "t", "-K", ":"], "k:v\n\nno key\r\n:x\n\u{e9}:y:z\nlast")
+        .ok();
     assert!(totals.contains("6 records acknowledged"), "{totals}");
     let back = sandbox.ok(&["consume", "-t", "t", "-e", "-f", r"%K[%k]%S[%s]\n"]);
     assert_eq!(back, "1[k]1[v]\n-1[]0[]\n-1[]7[no key\r]\n0[]1[x]\n2[\u{e9}]3[y:z]\n-1[]4[last]\n");
@@ -90,7 +106,10 @@ fn headers_partition_and_binary_values_are_sent() {
     assert_eq!((&json["payload"], &json["payload_encoding"]), (&"/wA=".into(), &"base64".into()));
     assert_eq!(json["headers"][1], serde_json::json!({"key": "b", "value": null}));
     assert_eq!(json["headers"][2], serde_json::json!({"key": "a", "value": "2="}));
-    assert_eq!((&json["topic"], &json["partition"], &json["offset"]), (&"t".into(), &2.into(), &0.into()));
+    assert_eq!(
+        (&json["topic"], &json["partition"], &json["offset"]),
+        (&"t".into(), &2.into(), &0.into())
+    );
 }
 
 #[test]
@@ -98,7 +117,8 @@ fn ctrl_c_sends_the_read_lines_and_prints_totals() {
     let sandbox = Sandbox::new();
     let (_broker, bootstrap) = sandbox.broker("0");
     sandbox.ok(&["topics", "create", "-t", "t"]);
-    let mut producer = sandbox.start(&["produce", "-b", &bootstrap, "-t", "t", "-X", "linger.ms=1"]);
+    let mut producer =
+        sandbox.start(&["produce", "-b", &bootstrap, "-t", "t", "-X", "linger.ms=1"]);
     let mut stdin = producer.stdin();
     stdin.write_all(b"one\ntwo\nunfinished").unwrap();
     sandbox.ok(&["consume", "-b", &bootstrap, "-t", "t", "-c", "2"]);
@@ -122,7 +142,11 @@ fn failed_records_are_counted_by_error() {
     assert!(String::from_utf8_lossy(&end.stdout).contains("2 records acknowledged"));
     let errors = end.problems();
     assert_eq!(errors.len(), 1, "{}", end.stderr);
-    assert!(errors[0].starts_with("milena: 2 records failed, the first in line 2: "), "{}", errors[0]);
+    assert!(
+        errors[0].starts_with("milena: 2 records failed, the first in line 2: "),
+        "{}",
+        errors[0]
+    );
     assert!(errors[0].contains("max.request.size"), "{}", errors[0]);
     assert_eq!(sandbox.ok(&["consume", "-t", "t", "-e"]), "a\nb\n");
 }
@@ -161,7 +185,8 @@ fn commands_on_one_directory_share_a_broker() {
     }
     let back = sandbox.ok(&["consume", "-t", "t", "-e"]);
     for i in 0..4 {
-        let own: Vec<&str> = back.lines().filter(|line| line.starts_with(&format!("{i}-"))).collect();
+        let own: Vec<&str> =
+            back.lines().filter(|line| line.starts_with(&format!("{i}-"))).collect();
         let expected: Vec<String> = (0..500).map(|n| format!("{i}-{n}")).collect();
         assert_eq!(own, expected);
     }

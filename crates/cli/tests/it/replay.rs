@@ -33,7 +33,10 @@ fn processor_18_dead_letters_return_once_without_their_error_headers() {
     add(letter("c") + "{\"key\":\"k\",\"payload\":\"no headers\"}\n");
     for _ in 0..2 {
         let error = sandbox.run(&words("replay dlq")).error(1);
-        assert!(error.contains("offset 3 of dlq-1") && error.contains("not a dead letter"), "{error}");
+        assert!(
+            error.contains("offset 3 of dlq-1") && error.contains("not a dead letter"),
+            "{error}"
+        );
     }
     let orders = sandbox.ok(&["consume", "orders", "-e", "-f", r"%p %k %s %h\n"]);
     assert_eq!(orders, "2 k a own=1\n2 k b own=1\n2 k c own=1\n");
@@ -49,7 +52,10 @@ fn processor_18_large_dead_letter_and_one_with_only_headers_are_replayed() {
     let letters = [letter(&"a".repeat(50_000)), only_headers];
     sandbox.run_with(&words("produce dlq --json"), letters.concat()).ok();
     sandbox.ok(&words("replay dlq"));
-    assert_eq!(sandbox.ok(&["consume", "orders", "-e", "-f", r"%S %h\n"]), "50000 own=1\n-1 own=1\n");
+    assert_eq!(
+        sandbox.ok(&["consume", "orders", "-e", "-f", r"%S %h\n"]),
+        "50000 own=1\n-1 own=1\n"
+    );
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -84,7 +90,14 @@ impl Model {
         let letters = NewTopic::new("dlq").partitions(2).config("retention.ms", "-1");
         admin.create_topics([orders, letters]).wait_for_leaders().await?.all()?;
         let letters = Default::default();
-        Ok(Self { sandbox: Sandbox::new(), cluster, admin, letters, positions: [0; 2], replayed: Vec::new() })
+        Ok(Self {
+            sandbox: Sandbox::new(),
+            cluster,
+            admin,
+            letters,
+            positions: [0; 2],
+            replayed: Vec::new(),
+        })
     }
 
     async fn add_letters(&mut self, random: &mut SmallRng, age: Duration) -> anyhow::Result<()> {
@@ -104,7 +117,8 @@ impl Model {
                     headers.push(Header::new("__dlq.errors.copy", "complete"));
                 }
                 let name = format!("{partition}/{}", letters.len());
-                let record = Record::to("dlq").partition(partition).timestamp(SystemTime::now() - age);
+                let record =
+                    Record::to("dlq").partition(partition).timestamp(SystemTime::now() - age);
                 let record = record.maybe_key((letter != Letter::WithoutKey).then_some(&name));
                 producer.send(record.value(&name).headers(&headers)).await?.await?;
                 letters.push(letter);
@@ -125,13 +139,20 @@ impl Model {
         ]);
         let records = self.cluster.records("orders").await?;
         let values = Vec::from_iter(records.into_iter().filter_map(|record| record.value));
-        ensure!(values == self.replayed, "{values:?} instead of {:?} from {:?}", self.replayed, self.letters);
+        ensure!(
+            values == self.replayed,
+            "{values:?} instead of {:?} from {:?}",
+            self.replayed,
+            self.letters
+        );
         Ok(finished)
     }
 
     async fn reset(&self, partition: usize) -> anyhow::Result<()> {
-        let offset =
-            (TopicPartition::new("dlq", partition.try_into()?), i64::try_from(self.positions[partition])?);
+        let offset = (
+            TopicPartition::new("dlq", partition.try_into()?),
+            i64::try_from(self.positions[partition])?,
+        );
         self.admin.alter_group_offsets(GROUP, [offset]).await?.all()?;
         Ok(())
     }
@@ -140,14 +161,18 @@ impl Model {
     async fn choose_starts(&self, partitions: &[usize]) -> anyhow::Result<()> {
         let list = Vec::from_iter(partitions.iter().map(usize::to_string)).join(",");
         let error = self.run().await?.error(1);
-        ensure!(error.contains(&format!("`milena groups reset {GROUP} --create -t dlq:{list}`")), "{error}");
+        ensure!(
+            error.contains(&format!("`milena groups reset {GROUP} --create -t dlq:{list}`")),
+            "{error}"
+        );
         for partition in partitions {
             self.reset(*partition).await?;
         }
         Ok(())
     }
 
-    /// The command must replay everything before the first bad dead letter. The operator may skip that one, or just try again.
+    /// The command must replay everything before the first bad dead letter. The operator may skip
+    /// that one, or just try again.
     async fn replay(&mut self, skips: bool) -> anyhow::Result<()> {
         for partition in 0..2 {
             while self.letters[partition].get(self.positions[partition]) == Some(&Letter::Good) {
@@ -170,12 +195,14 @@ impl Model {
     }
 }
 
-/// The command uses the real clock. So the dead letters are dated back, and if they are older than the retention, offsets can be deleted.
+/// The command uses the real clock. So the dead letters are dated back, and if they are older than
+/// the retention, offsets can be deleted.
 async fn check_history(seed: u64) -> anyhow::Result<()> {
     let random = &mut SmallRng::seed_from_u64(seed);
     let retention_minutes = [7, 1, 30][seed as usize % 3] * 24 * 60;
     let (is_old, hides_settings) = (seed.is_multiple_of(2), seed >= 6);
-    let age = Duration::from_mins(if is_old { retention_minutes + 60 } else { retention_minutes - 60 });
+    let age =
+        Duration::from_mins(if is_old { retention_minutes + 60 } else { retention_minutes - 60 });
     let mut model = Model::start(retention_minutes).await?;
     let denial = InterceptAction::error(ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     let deny = || model.cluster.intercept(Intercept::on(ApiKey::DescribeConfigs), denial);
@@ -188,7 +215,8 @@ async fn check_history(seed: u64) -> anyhow::Result<()> {
         model.replay(random.random()).await?;
         if is_old && random.random() {
             let expired = [&[0][..], &[1], &[0, 1]][random.random_range(0..3)];
-            let partitions = expired.iter().map(|partition| TopicPartition::new("dlq", *partition as i32));
+            let partitions =
+                expired.iter().map(|partition| TopicPartition::new("dlq", *partition as i32));
             model.admin.delete_group_offsets(GROUP, partitions).await?.all()?;
             model.choose_starts(expired).await?;
         }

@@ -26,7 +26,8 @@ fn acls_from_addition_to_removal() {
     let (sandbox, _broker) = broker_with_authorizer();
     sandbox.ok(&words("acls add --allow-principal User:a --consumer -t orders -g billing"));
     sandbox.ok(&words(
-        "acls add --deny-principal User:b --operation AlterConfigs --host 10.0.0.0/8 -t or --prefixed",
+        "acls add --deny-principal User:b --operation AlterConfigs --host 10.0.0.0/8 -t or \
+         --prefixed",
     ));
     let all = [
         "TOPIC or PREFIXED User:b 10.0.0.0/8 ALTER_CONFIGS DENY",
@@ -34,7 +35,10 @@ fn acls_from_addition_to_removal() {
         "TOPIC orders LITERAL User:a * DESCRIBE ALLOW",
         "GROUP billing LITERAL User:a * READ ALLOW",
     ];
-    assert_eq!(sandbox.ok(&words("acls remove -t orders --dry-run")).matches("would remove").count(), 2);
+    assert_eq!(
+        sandbox.ok(&words("acls remove -t orders --dry-run")).matches("would remove").count(),
+        2
+    );
     assert_eq!(rows(&sandbox, "acls list"), all);
     assert_eq!(rows(&sandbox, "acls list -t orders --principal User:b"), all[..1]);
     assert!(sandbox.ok(&words("acls list -g billing --json")).contains(r#""operation":"READ""#));
@@ -65,7 +69,10 @@ fn security_51_commands_print_the_missing_right() {
         ("quotas", "DESCRIBE_CONFIGS permission on the cluster"),
     ] {
         let error = sandbox.run_with(&words(command), "a\n").stderr;
-        assert!(error.contains(&format!("User:ANONYMOUS lacks the {missing}")), "{command}: {error}");
+        assert!(
+            error.contains(&format!("User:ANONYMOUS lacks the {missing}")),
+            "{command}: {error}"
+        );
     }
 }
 
@@ -90,11 +97,15 @@ fn incomplete_commands_say_what_is_missing() {
 #[test]
 fn quotas_from_setting_to_removal() {
     let sandbox = Sandbox::new();
-    sandbox.ok(&words("quotas set --user a --client-defaults producer_byte_rate=1e6 request_percentage=0.5"));
+    sandbox.ok(&words(
+        "quotas set --user a --client-defaults producer_byte_rate=1e6 request_percentage=0.5",
+    ));
     sandbox.ok(&words("quotas set --ip 10.0.0.1 connection_creation_rate=7"));
     sandbox.ok(&words("quotas remove --user a --client-defaults request_percentage"));
-    let all =
-        ["user=a,client-id=<default> producer_byte_rate 1000000", "ip=10.0.0.1 connection_creation_rate 7"];
+    let all = [
+        "user=a,client-id=<default> producer_byte_rate 1000000",
+        "ip=10.0.0.1 connection_creation_rate 7",
+    ];
     assert_eq!(rows(&sandbox, "quotas"), all);
     assert_eq!(rows(&sandbox, "quotas list --user a"), all[..1]);
     assert!(sandbox.ok(&words("quotas --client-defaults --json")).contains(r#""client-id":null"#));
@@ -103,12 +114,15 @@ fn quotas_from_setting_to_removal() {
 #[test]
 fn security_53_throttled_clients_move_all_records() {
     let sandbox = Sandbox::new();
-    sandbox.ok(&words("quotas set --user-defaults producer_byte_rate=10000 consumer_byte_rate=10000"));
+    sandbox
+        .ok(&words("quotas set --user-defaults producer_byte_rate=10000 consumer_byte_rate=10000"));
     // 100 kB are the burst, and the rest takes more than a second.
     let lines: String = (0..125).map(|number| format!("{number:01000}\n")).collect();
     sandbox
         .run_with(
-            &words("produce -t t -X max.request.size=3000 -X batch.size=2000 -X compression.type=none"),
+            &words(
+                "produce -t t -X max.request.size=3000 -X batch.size=2000 -X compression.type=none",
+            ),
             &lines,
         )
         .ok();

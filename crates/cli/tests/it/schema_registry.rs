@@ -15,12 +15,16 @@ fn start(sandbox: &Sandbox) -> (Running, String) {
 /// Registers a schema under the subject `s`, and returns the response.
 fn register(address: &str, schema: &str, timeout: Option<Duration>) -> io::Result<String> {
     let address = address.parse().unwrap();
-    let mut stream = timeout
-        .map_or_else(|| TcpStream::connect(address), |limit| TcpStream::connect_timeout(&address, limit))?;
+    let mut stream = timeout.map_or_else(
+        || TcpStream::connect(address),
+        |limit| TcpStream::connect_timeout(&address, limit),
+    )?;
     stream.set_read_timeout(timeout)?;
     let (body, mut response) = (serde_json::json!({ "schema": schema }).to_string(), String::new());
-    let request =
-        format!("POST /subjects/s/versions HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    let request = format!(
+        "POST /subjects/s/versions HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
     stream.write_all(request.as_bytes())?;
     stream.read_to_string(&mut response).map(|_| response)
 }
@@ -42,7 +46,10 @@ fn schema_server_07_cluster_command_has_its_faults() {
     let (_broker, address) = start(&sandbox);
     for fault in ["cluster black-hole-schema-registry", "cluster delay-schema-registry 600s"] {
         sandbox.ok(&words(fault));
-        assert!(register(&address, r#""int""#, Some(Duration::from_millis(200))).is_err(), "{fault}");
+        assert!(
+            register(&address, r#""int""#, Some(Duration::from_millis(200))).is_err(),
+            "{fault}"
+        );
         sandbox.ok(&words("cluster heal"));
         assert!(register(&address, r#""int""#, None).unwrap().contains(r#""id":1"#), "{fault}");
     }
@@ -51,22 +58,31 @@ fn schema_server_07_cluster_command_has_its_faults() {
 #[test]
 fn error_for_a_used_port_names_the_option() {
     let used = TcpListener::bind("127.0.0.1:0").unwrap();
-    let line = format!("broker --memory --port 0 --schema-registry {}", used.local_addr().unwrap().port());
+    let line =
+        format!("broker --memory --port 0 --schema-registry {}", used.local_addr().unwrap().port());
     let finished = Sandbox::new().run(&words(&line));
-    assert!(!finished.status.success() && finished.stderr.contains("another port for --schema-registry"));
+    assert!(
+        !finished.status.success()
+            && finished.stderr.contains("another port for --schema-registry")
+    );
 }
 
 #[test]
 fn schema_server_09_checked_program_gets_url_and_feed() {
     let sandbox = Sandbox::new();
     sandbox.file("lines", "{ \"n\": 7 }\n".repeat(100));
-    sandbox.file("n.avsc", r#"{"type": "record", "name": "N", "fields": [{"name": "n", "type": "int"}]}"#);
-    let options = "check --schema-registry --feed t=lines --feed-schema t=n.avsc --rate 1000 --scenario rebalance \
-                   -X group.consumer.min.heartbeat.interval.ms=200 -X group.consumer.heartbeat.interval.ms=200";
-    let script = "test \"$SCHEMA_REGISTRY_URL\" = {schema-registry} && \
-                  exec \"$0\" -b {bootstrap} consume -t t -g g -X auto.commit.interval.ms=100 >> rows";
+    sandbox.file(
+        "n.avsc",
+        r#"{"type": "record", "name": "N", "fields": [{"name": "n", "type": "int"}]}"#,
+    );
+    let options = "check --schema-registry --feed t=lines --feed-schema t=n.avsc --rate 1000 \
+        --scenario rebalance -X group.consumer.min.heartbeat.interval.ms=200 -X \
+        group.consumer.heartbeat.interval.ms=200";
+    let script = "test \"$SCHEMA_REGISTRY_URL\" = {schema-registry} && exec \"$0\" -b {bootstrap} \
+        consume -t t -g g -X auto.commit.interval.ms=100 >> rows";
     let commands = ["--reset", "rm -f rows", "--observe", "sort -u rows", "--", "sh", "-c"];
-    let arguments = [&words(options)[..], &commands, &[script, env!("CARGO_BIN_EXE_milena")]].concat();
+    let arguments =
+        [&words(options)[..], &commands, &[script, env!("CARGO_BIN_EXE_milena")]].concat();
     sandbox.ok(&arguments);
     let log = std::fs::read_to_string(sandbox.data().with_file_name("rows")).unwrap();
     // The prefix with the id 1, and the number 7 in Avro.

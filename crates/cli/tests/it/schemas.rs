@@ -28,7 +28,10 @@ impl Registry {
         let mut lines = broker.lines();
         let (bootstrap, url) = (lines.next().unwrap(), lines.next().unwrap());
         let login = "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=a:b";
-        sandbox.file("p", format!("bootstrap.servers={bootstrap}\nschema.registry.url={url}\n{login}"));
+        sandbox.file(
+            "p",
+            format!("bootstrap.servers={bootstrap}\nschema.registry.url={url}\n{login}"),
+        );
         Self { _broker: broker, sandbox, url }
     }
 
@@ -50,7 +53,8 @@ impl Registry {
         self.run_with("produce t --schema order.avsc -Z", "\n{\"n\":1}\n").ok();
     }
 
-    /// Returns the URL of a proxy that passes no bytes, and closes its connections, while the flag is not set.
+    /// Returns the URL of a proxy that passes no bytes, and closes its connections, while the flag
+    /// is not set.
     fn proxy(&self) -> (String, Arc<AtomicBool>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (url, is_up) =
@@ -110,14 +114,20 @@ fn all_formats_are_written_read_and_copied() {
         registry.ok(&format!("schemas register {file}-value {file}"));
         registry.run_with(&format!("produce {file} --json-key net -"), lines.join("\n")).ok();
         assert_earthquakes(&registry.ok(&format!("consume {file} -e")), lines);
-        let bytes_of = |topic: &str| registry.run(&format!("consume {topic} -e --raw -f %k%s")).stdout;
+        let bytes_of =
+            |topic: &str| registry.run(&format!("consume {topic} -e --raw -f %k%s")).stdout;
         assert!(bytes_of(file).starts_with(&[b'u', b'w', 0, 0, 0, 0, id]), "{file}");
 
         let records = registry.ok(&format!("consume {file} -e --json"));
         let first = &objects(&records)[0];
         assert_eq!((&first["key"], &first["payload"]["net"]), (&json!("uw"), &json!("uw")));
-        assert_eq!((&first["payload_encoding"], &first["payload_schema_id"]), (&json!("json"), &json!(id)));
-        registry.run_with(&format!("produce copy{id} --json --subject {file}-value"), &records).ok();
+        assert_eq!(
+            (&first["payload_encoding"], &first["payload_schema_id"]),
+            (&json!("json"), &json!(id))
+        );
+        registry
+            .run_with(&format!("produce copy{id} --json --subject {file}-value"), &records)
+            .ok();
         if id < 3 {
             assert_eq!(bytes_of(&format!("copy{id}")), bytes_of(file));
         }
@@ -125,7 +135,8 @@ fn all_formats_are_written_read_and_copied() {
     }
 }
 
-/// Tries all records whose key and value are null, or have their id in a prefix or a header, and copies each part as JSON or as bytes.
+/// Tries all records whose key and value are null, or have their id in a prefix or a header, and
+/// copies each part as JSON or as bytes.
 #[test]
 fn schemas_14_copy_keeps_keys_and_values_wherever_their_ids_are() {
     const ID: &str = "\0\0\0\0\x01";
@@ -156,7 +167,8 @@ fn schemas_14_copy_keeps_keys_and_values_wherever_their_ids_are() {
         let records = registry.ok(&format!("consume t -e {reading}"));
         registry.run_with(&format!("produce {topic} --json {writing}"), records).ok();
         let copies = objects(&registry.ok(&format!("consume {topic} -e --json")));
-        let copies = Vec::from_iter(copies.iter().map(|copy| json!([copy["key"], copy["payload"]])));
+        let copies =
+            Vec::from_iter(copies.iter().map(|copy| json!([copy["key"], copy["payload"]])));
         assert_eq!(copies, expected, "{topic}");
     }
 }
@@ -168,8 +180,12 @@ fn local_files_need_no_registry() {
         sandbox.run_with(&["produce", "-t", file, "--schema", file], lines.join("\n")).ok();
         assert_earthquakes(&sandbox.ok(&["consume", file, "-e", "--schema", file]), lines);
     }
-    assert!(sandbox.run(&words("consume earthquake.avsc -c 1")).stdout.starts_with(b"\x14uw61345682"));
-    assert!(sandbox.run(&words("consume t --schema missing.avsc")).error(1).contains("missing.avsc"));
+    assert!(
+        sandbox.run(&words("consume earthquake.avsc -c 1")).stdout.starts_with(b"\x14uw61345682")
+    );
+    assert!(
+        sandbox.run(&words("consume t --schema missing.avsc")).error(1).contains("missing.avsc")
+    );
 }
 
 #[test]
@@ -177,7 +193,10 @@ fn keys_get_the_schema_of_their_subject() {
     let registry = Registry::start();
     registry.sandbox.file("text.avsc", r#""string""#);
     registry
-        .run_with("produce a --schema order.avsc --key-schema text.avsc -K =", "us={\"n\":1}\n7={\"n\":2}")
+        .run_with(
+            "produce a --schema order.avsc --key-schema text.avsc -K =",
+            "us={\"n\":1}\n7={\"n\":2}",
+        )
         .ok();
     registry.run_with("produce a --json-key n", "{\"n\":3}").ok();
     assert_eq!(
@@ -203,7 +222,8 @@ fn line_that_does_not_fit_is_named_with_its_field() {
     for file in SCHEMA_FILES {
         let good = &earthquake_lines()[0];
         let input = format!("{good}\n{}\n{good}\n", good.replace("0.31", "\"strong\""));
-        let error = registry.run_with(&format!("produce -t {file} --schema {file}"), input).error(1);
+        let error =
+            registry.run_with(&format!("produce -t {file} --schema {file}"), input).error(1);
         assert!(
             error.contains("standard input:2: the value does not fit") && error.contains("mag"),
             "{error}"
@@ -219,7 +239,9 @@ fn topic_with_a_schema_takes_bytes_only_with_raw() {
     let bytes = registry.ok("consume t -e --json --raw");
     assert!(registry.run_with("produce t --json", &bytes).error(1).contains("add --raw"));
     let decoded = registry.ok("consume t -o 1 -c 1 --json");
-    assert!(registry.run_with("produce u --json --raw", decoded).error(1).contains("decoded to JSON"));
+    assert!(
+        registry.run_with("produce u --json --raw", decoded).error(1).contains("decoded to JSON")
+    );
     registry.run_with("produce u --json --raw", bytes).ok();
     assert_eq!(registry.ok("consume u -e -Z"), "NULL\n{\"n\":1}\n");
 }
@@ -240,14 +262,19 @@ fn record_that_cannot_be_decoded_is_printed_and_reported() {
         assert_eq!(errors.len(), 4, "{errors:?}");
         for (offset, reason) in ["schema id", "99", "field `n`"].into_iter().enumerate() {
             assert!(
-                errors[offset].contains(&format!("offset {offset}")) && errors[offset].contains(reason),
+                errors[offset].contains(&format!("offset {offset}"))
+                    && errors[offset].contains(reason),
                 "{errors:?}"
             );
         }
         assert!(errors[3].contains("3 records could not be decoded"));
     }
-    let printed = objects(&String::from_utf8(registry.run("consume t -c 1 --json").stdout).unwrap());
-    assert!(printed[0]["payload"] == "plain" && printed[0]["payload_error"].is_string(), "{printed:?}");
+    let printed =
+        objects(&String::from_utf8(registry.run("consume t -c 1 --json").stdout).unwrap());
+    assert!(
+        printed[0]["payload"] == "plain" && printed[0]["payload_error"].is_string(),
+        "{printed:?}"
+    );
 }
 
 #[test]
@@ -277,7 +304,9 @@ fn consumer_waits_until_the_registry_returns() {
         let (url, is_up) = registry.proxy();
         is_up.store(true, Ordering::SeqCst);
         registry.run_with(&format!("produce {topic} --schema order.avsc -Z"), "\n").ok();
-        let line = format!("-F p consume {topic} -c 2 -Z --schema-registry {url} --registry-wait 1h{mode}");
+        let line = format!(
+            "-F p consume {topic} -c 2 -Z --schema-registry {url} --registry-wait 1h{mode}"
+        );
         let mut consumer = registry.sandbox.start(&words(&line));
         let (mut errors, mut lines) = (consumer.error_lines(), consumer.lines());
         assert_eq!(lines.next().unwrap(), "NULL");
@@ -294,7 +323,10 @@ fn consumer_waits_until_the_registry_returns() {
 fn member_that_is_stopped_while_it_waits_commits_what_it_printed() {
     let registry = Registry::start();
     registry.tombstone_and_order();
-    let line = format!("-F p consume t -g g -Z --schema-registry {} --registry-wait 1h", registry.proxy().0);
+    let line = format!(
+        "-F p consume t -g g -Z --schema-registry {} --registry-wait 1h",
+        registry.proxy().0
+    );
     let mut consumer = registry.sandbox.start(&words(&line));
     assert!(consumer.error_lines().any(|line| line.contains("waiting for it")));
     consumer.signal(Signal::INT);
@@ -320,7 +352,10 @@ fn settings_of_the_registry_disturb_no_command() {
     assert!(registry.run_with("produce t", "plain").stderr.contains("sent unchanged"));
     assert_eq!(registry.ok("consume t -e"), "plain\n");
     assert!(
-        registry.run_with(&format!("produce t {setting}"), "plain").error(1).contains("no subject t-value")
+        registry
+            .run_with(&format!("produce t {setting}"), "plain")
+            .error(1)
+            .contains("no subject t-value")
     );
 }
 
@@ -328,7 +363,9 @@ fn settings_of_the_registry_disturb_no_command() {
 fn schemas_from_registration_to_deletion() {
     let registry = Registry::start();
     let with_field = |field: &str| ORDER.replace("}]", &format!("}},{field}]"));
-    registry.sandbox.file("good.avsc", with_field(r#"{"name":"note","type":"string","default":""}"#));
+    registry
+        .sandbox
+        .file("good.avsc", with_field(r#"{"name":"note","type":"string","default":""}"#));
     registry.sandbox.file("bad.avsc", with_field(r#"{"name":"note","type":"string"}"#));
     registry.sandbox.file("broken.avsc", "{");
     assert_eq!(registry.ok("schemas check s order.avsc"), "compatible: s has no versions yet\n");
@@ -341,10 +378,15 @@ fn schemas_from_registration_to_deletion() {
     assert!(verdict["reasons"].to_string().contains("note"), "{verdict}");
     assert!(registry.run("schemas register s bad.avsc").error(1).contains("note"));
     assert_eq!(registry.ok("schemas check s good.avsc"), "compatible with s (BACKWARD)\n");
-    registry.run(&format!("schemas check s good.avsc --schema-registry {}", registry.proxy().0)).error(3);
+    registry
+        .run(&format!("schemas check s good.avsc --schema-registry {}", registry.proxy().0))
+        .error(3);
 
     registry.ok("schemas register s good.avsc");
-    assert_eq!(registry.ok("schemas list"), "SUBJECT  VERSION  ID  FORMAT\ns              2   2  AVRO\n");
+    assert_eq!(
+        registry.ok("schemas list"),
+        "SUBJECT  VERSION  ID  FORMAT\ns              2   2  AVRO\n"
+    );
     assert_eq!(objects(&registry.ok("schemas list s --json")).len(), 2);
     for line in ["schemas show s --version 1", "schemas show --id 1"] {
         assert_eq!(objects(&registry.ok(line)), objects(ORDER));
@@ -353,46 +395,60 @@ fn schemas_from_registration_to_deletion() {
     registry.ok("schemas delete s --permanent");
     assert_eq!(registry.ok("schemas list"), "");
     registry.run("schemas show --id 1").error(1);
-    assert!(registry.sandbox.run(&words("schemas list")).error(2).contains("--schema-registry URL"));
+    assert!(
+        registry.sandbox.run(&words("schemas list")).error(2).contains("--schema-registry URL")
+    );
 }
 
 #[test]
 fn references_are_registered_and_used() {
     let registry = Registry::start();
-    registry
-        .sandbox
-        .file("cart.avsc", r#"{"type":"record","name":"Cart","fields":[{"name":"order","type":"Order"}]}"#);
+    registry.sandbox.file(
+        "cart.avsc",
+        r#"{"type":"record","name":"Cart","fields":[{"name":"order","type":"Order"}]}"#,
+    );
     registry.sandbox.file("order.proto", r#"syntax = "proto3"; message Order { int32 n = 1; }"#);
-    let cart =
-        r#"syntax = "proto3"; import "order.proto"; message Other {} message Cart { Order order = 1; }"#;
+    let cart = r#"syntax = "proto3"; import "order.proto"; message Other {} message Cart { Order order = 1; }"#;
     registry.sandbox.file("cart.proto", cart);
     registry.ok("schemas register order order.avsc");
     registry.ok("schemas register a-value cart.avsc --reference Order=order");
     registry.ok("schemas register p-value cart.proto");
     let shown = objects(&registry.ok("schemas show a-value --json"));
-    assert_eq!(shown[0]["references"], json!([{"name": "Order", "subject": "order", "version": 1}]));
+    assert_eq!(
+        shown[0]["references"],
+        json!([{"name": "Order", "subject": "order", "version": 1}])
+    );
     registry.ok("schemas check p-value cart.proto -r order.proto=order.proto:1");
     for (topic, options, name) in [("a", "", ""), ("p", " --message Cart", r#""@type":"Cart","#)] {
         registry.run_with(&format!("produce -t {topic}{options}"), r#"{"order":{"n":5}}"#).ok();
-        assert_eq!(registry.ok(&format!("consume {topic} -e")), format!("{{{name}\"order\":{{\"n\":5}}}}\n"));
+        assert_eq!(
+            registry.ok(&format!("consume {topic} -e")),
+            format!("{{{name}\"order\":{{\"n\":5}}}}\n")
+        );
     }
 }
 
 #[test]
 fn schemas_14_copied_refund_does_not_become_a_payment() {
     let registry = Registry::start();
-    let events =
-        "syntax = 'proto3'; message OrderPaid { int32 n = 1; } message OrderRefunded { int32 n = 1; }";
+    let events = "syntax = 'proto3'; message OrderPaid { int32 n = 1; } message OrderRefunded { \
+        int32 n = 1; }";
     registry.sandbox.file("events.proto", events);
     for message in ["OrderPaid", "OrderRefunded"] {
         registry
-            .run_with(&format!("produce t -p 0 --schema events.proto --message {message}"), r#"{"n":5}"#)
+            .run_with(
+                &format!("produce t -p 0 --schema events.proto --message {message}"),
+                r#"{"n":5}"#,
+            )
             .ok();
     }
     for (copy, option) in [("records", " --json"), ("values", " -p 0")] {
         let printed = registry.ok(&format!("consume t -e{option}"));
         registry.run_with(&format!("produce {copy} --schema events.proto{option}"), printed).ok();
-        assert_eq!(registry.ok(&format!("consume {copy} -e --raw")), registry.ok("consume t -e --raw"));
+        assert_eq!(
+            registry.ok(&format!("consume {copy} -e --raw")),
+            registry.ok("consume t -e --raw")
+        );
     }
 }
 
@@ -405,10 +461,15 @@ fn schemas_15_imports_are_found_in_the_include_paths() {
     }
     registry.sandbox.file("vendor/money/price.proto", "message Price {}");
     registry.sandbox.file("shop/v1/order.proto", "import 'item.proto'; message Order {}");
-    registry.sandbox.file("shop/v1/cart.proto", "import 'shop/v1/order.proto'; import 'money/price.proto';");
+    registry
+        .sandbox
+        .file("shop/v1/cart.proto", "import 'shop/v1/order.proto'; import 'money/price.proto';");
     registry.ok("schemas register order shop/v1/order.proto");
     let error = registry.run("schemas register cart shop/v1/cart.proto").stderr;
-    assert!(error.contains("`money/price.proto`: not found in the include paths `.`, `shop/v1`"), "{error}");
+    assert!(
+        error.contains("`money/price.proto`: not found in the include paths `.`, `shop/v1`"),
+        "{error}"
+    );
     registry.ok("schemas register cart shop/v1/cart.proto -I . -I vendor");
 }
 
@@ -426,6 +487,10 @@ fn commands_find_the_registry_of_their_data_directory() {
     assert_eq!(sandbox.ok(&words("consume plain -e")), "text\n");
 
     for [option, value] in [["--schema-registry", ""], ["-b", bootstrap.as_str()]] {
-        assert_eq!(sandbox.ok(&["consume", "t", "-e", option, value]), "\0\0\0\0\x01\x02\n", "{option}");
+        assert_eq!(
+            sandbox.ok(&["consume", "t", "-e", option, value]),
+            "\0\0\0\0\x01\x02\n",
+            "{option}"
+        );
     }
 }

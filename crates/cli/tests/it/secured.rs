@@ -49,26 +49,31 @@ fn security_35_secured_directory_survives_a_restart() {
     broker.kill();
 
     let (_broker, bootstrap) = start(&sandbox, &words("broker --port 0"));
-    assert_eq!(sandbox.ok(&words(&format!("-F copy.properties -b {bootstrap} consume -t t -e"))), "hello\n");
+    assert_eq!(
+        sandbox.ok(&words(&format!("-F copy.properties -b {bootstrap} consume -t t -e"))),
+        "hello\n"
+    );
     assert_eq!(
         sandbox.ok(&words("users list --json")).lines().count(),
         3,
         "the removed credential does not return"
     );
     let stranger = sandbox.run(&words(&format!("-b {bootstrap} topics list")));
-    assert!(!stranger.status.success() && stranger.stderr.contains("security.protocol"), "{stranger:?}");
+    assert!(
+        !stranger.status.success() && stranger.stderr.contains("security.protocol"),
+        "{stranger:?}"
+    );
 }
 
 #[test]
 fn security_18_command_warns_once_of_an_unencrypted_login() {
     let sandbox = Sandbox::new();
     let listener = "-X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=PLAIN";
-    let users =
-        "listener.name.sasl_plaintext.plain.sasl.jaas.config=PlainLoginModule required user_ada=secret;";
+    let users = "listener.name.sasl_plaintext.plain.sasl.jaas.config=PlainLoginModule required \
+        user_ada=secret;";
     let (_broker, bootstrap) =
         start(&sandbox, &[words("broker"), words(listener), vec!["-X", users]].concat());
-    let login =
-        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ada\nsasl.password=secret";
+    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ada\nsasl.password=secret";
     sandbox.file("login", format!("bootstrap.servers={bootstrap}\n{login}"));
     sandbox.run_with(&words("-F login produce -t t"), "hello\n").ok();
     // This command has two clients.
@@ -81,27 +86,36 @@ fn security_42_users_are_added_listed_and_removed() {
     let sandbox = Sandbox::new();
     sandbox.file("password", "secret\n");
     sandbox.run_with(&words("users add ada"), "secret\n").ok();
-    sandbox.ok(&words("users add bob --password ${file:password} -m scram-sha-512 --iterations 8192"));
-    let list = || sandbox.ok(&words("users list")).split_whitespace().skip(3).collect::<Vec<_>>().join(" ");
+    sandbox
+        .ok(&words("users add bob --password ${file:password} -m scram-sha-512 --iterations 8192"));
+    let list = || {
+        sandbox.ok(&words("users list")).split_whitespace().skip(3).collect::<Vec<_>>().join(" ")
+    };
     assert_eq!(list(), "ada SCRAM-SHA-256 4096 ada SCRAM-SHA-512 4096 bob SCRAM-SHA-512 8192");
     sandbox.ok(&words("users remove ada"));
     assert_eq!(list(), "bob SCRAM-SHA-512 8192");
     assert!(sandbox.run(&words("users remove ada")).error(1).contains("RESOURCE_NOT_FOUND"));
     assert!(sandbox.run(&words("users add eve")).error(2).contains("no password"));
     assert!(
-        sandbox.run(&words("users add eve --password p --iterations 1")).error(1).contains("4096 to 16384")
+        sandbox
+            .run(&words("users add eve --password p --iterations 1"))
+            .error(1)
+            .contains("4096 to 16384")
     );
 }
 
-/// Runs logins, changes of users and invalid settings at TRACE and with backtraces, and searches all output.
+/// Runs logins, changes of users and invalid settings at TRACE and with backtraces, and searches
+/// all output.
 #[test]
 fn security_32_broker_and_command_print_no_secret() {
     let sandbox = Sandbox::new();
     sandbox.file("jwks.json", r#"{"keys":[]}"#);
     // The claims are {"sub":"a","exp":9999999999}.
     sandbox.file("token", "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIiwiZXhwIjo5OTk5OTk5OTk5fQ.MARKERAA");
-    let line = "broker --secured --brokers 2 --port 0 -X sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER \
-                -X sasl.oauthbearer.jwks.endpoint.url=file:jwks.json -X sasl.oauthbearer.expected.audience=a -X sasl.oauthbearer.expected.issuer=i";
+    let line = "broker --secured --brokers 2 --port 0 -X \
+        sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER -X \
+        sasl.oauthbearer.jwks.endpoint.url=file:jwks.json -X sasl.oauthbearer.expected.audience=a \
+        -X sasl.oauthbearer.expected.issuer=i";
     let mut broker = sandbox.start_traced(&words(line));
     let bootstrap = broker.first_line();
     let run = |arguments: &[&str], succeeds: bool| {
@@ -120,7 +134,10 @@ fn security_32_broker_and_command_print_no_secret() {
         ("OAUTHBEARER -X sasl.oauthbearer.token.endpoint.url=file:token", false),
     ] {
         let tls = "-X security.protocol=SASL_SSL -X ssl.truststore.location=data/ca.pem";
-        run(&words(&format!("-b {bootstrap} topics list {tls} -X sasl.mechanism={login}")), succeeds);
+        run(
+            &words(&format!("-b {bootstrap} topics list {tls} -X sasl.mechanism={login}")),
+            succeeds,
+        );
     }
     for setting in [
         "MARKER",
@@ -131,7 +148,8 @@ fn security_32_broker_and_command_print_no_secret() {
         "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nMARKERAA\n-----END PRIVATE KEY-----",
         "ssl.keystore.password=MARKER",
     ] {
-        let line = "broker --data other -X listeners=SSL://127.0.0.1:0 -X ssl.keystore.certificate.chain=${file:data/ca.pem} -X";
+        let line = "broker --data other -X listeners=SSL://127.0.0.1:0 -X \
+            ssl.keystore.certificate.chain=${file:data/ca.pem} -X";
         run(&[&words(line)[..], &[setting]].concat(), false);
     }
     broker.signal(Signal::TERM);
@@ -171,8 +189,9 @@ fn security_32_broker_and_command_print_no_secret() {
 #[test]
 fn security_37_strangers_hold_less_than_48_mib() {
     let sandbox = Sandbox::new();
-    let line = "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=OAUTHBEARER \
-                -X sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler";
+    let line = "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X \
+        sasl.enabled.mechanisms=OAUTHBEARER -X \
+        sasl.server.callback.handler.class=OAuthBearerUnsecuredValidatorCallbackHandler";
     let (broker, bootstrap) = start(&sandbox, &words(line));
     let peak_kib = || -> usize {
         let status = fs::read_to_string(format!("/proc/{}/status", broker.id())).unwrap();
@@ -208,7 +227,8 @@ fn new_data_directory_is_private_and_ignored_by_git() {
 #[test]
 fn command_does_not_reopen_a_secured_broker_without_login() {
     let sandbox = Sandbox::new();
-    let line = "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=SCRAM-SHA-256";
+    let line =
+        "broker -X listeners=SASL_PLAINTEXT://127.0.0.1:0 -X sasl.enabled.mechanisms=SCRAM-SHA-256";
     start(&sandbox, &words(line)).0.kill();
     assert!(sandbox.run(&words("topics list")).error(1).contains("the secured broker on"));
     sandbox.broker("0").0.kill();
@@ -221,7 +241,8 @@ fn link_in_the_default_directory_is_not_followed() {
         let sandbox = Sandbox::with_data(".milena");
         fs::create_dir_all(sandbox.data().join("logs/t-0")).unwrap();
         fs::write(sandbox.data().join(".lock"), "").unwrap();
-        std::os::unix::fs::symlink(sandbox.file("victim", "kept"), sandbox.data().join(name)).unwrap();
+        std::os::unix::fs::symlink(sandbox.file("victim", "kept"), sandbox.data().join(name))
+            .unwrap();
         for command in ["topics list", "broker --brokers 1 --port 0"] {
             let error = sandbox.run(&words(&format!("{command} --data ./.milena"))).error(1);
             assert!(error.contains(&format!("{name} is a symbolic link")), "{error}");
@@ -247,7 +268,12 @@ fn metrics_09_page_stays_on_loopback_and_can_need_a_token() {
 #[test]
 fn mistyped_principals_get_a_warning() {
     let sandbox = Sandbox::new();
-    assert!(sandbox.run_with(&words("users add User:bob"), "secret").stderr.contains("add the user bob"));
+    assert!(
+        sandbox
+            .run_with(&words("users add User:bob"), "secret")
+            .stderr
+            .contains("add the user bob")
+    );
     let end = sandbox.run(&words("acls add --deny-principal user:bob --producer -t t"));
     assert!(end.stderr.contains("user:bob matches no user"), "{end:?}");
 }

@@ -60,11 +60,15 @@ fn ids_from_the_file_are_announced() {
             .contains("using transactional.id=x of -F")
     );
     assert!(
-        sandbox.run(&words("--data data -F p consume -t t -c 1")).stderr.contains("using group.id=g of -F")
+        sandbox
+            .run(&words("--data data -F p consume -t t -c 1"))
+            .stderr
+            .contains("using group.id=g of -F")
     );
 }
 
-/// Collects every word in the sources that has the form of a setting's name, so that a new setting is tested without a change here.
+/// Collects every word in the sources that has the form of a setting's name, so that a new setting
+/// is tested without a change here.
 fn collect_names(folder: &Path, names: &mut BTreeSet<String>) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -73,10 +77,14 @@ fn collect_names(folder: &Path, names: &mut BTreeSet<String>) {
             continue;
         }
         let text = fs::read_to_string(&path).unwrap_or_default();
-        let separators: &[char] =
-            if path.extension().is_some_and(|end| end == "rs") { &['"'] } else { &[' ', '\t', '\n'] };
+        let separators: &[char] = if path.extension().is_some_and(|end| end == "rs") {
+            &['"']
+        } else {
+            &[' ', '\t', '\n']
+        };
         let is_name = |word: &&str| {
-            word.contains('.') && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.'))
+            word.contains('.')
+                && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.'))
         };
         names.extend(text.split(separators).filter(is_name).map(str::to_owned));
     }
@@ -84,7 +92,11 @@ fn collect_names(folder: &Path, names: &mut BTreeSet<String>) {
 
 /// Text in which a secret typically ends up in the wrong place.
 fn misplaced(secret: &str) -> [String; 3] {
-    [secret.to_owned(), format!("SASL_SSL://ada:{secret}@kafka:9092"), format!("1,x sasl.password={secret}")]
+    [
+        secret.to_owned(),
+        format!("SASL_SSL://ada:{secret}@kafka:9092"),
+        format!("1,x sasl.password={secret}"),
+    ]
 }
 
 #[test]
@@ -112,7 +124,9 @@ fn settings_11_errors_of_clients_and_brokers_do_not_repeat_a_secret() {
                 .set("sasl.oauthbearer.client.credentials.client.id", "id")
                 .set("sasl.oauthbearer.client.credentials.client.secret", "secret");
             let results = [
-                Admin::new(secured.set(name, &value)).err().map(|error| format!("{error} {error:?}")),
+                Admin::new(secured.set(name, &value))
+                    .err()
+                    .map(|error| format!("{error} {error:?}")),
                 Producer::builder(&config)
                     .set(name, &value)
                     .build()
@@ -124,7 +138,10 @@ fn settings_11_errors_of_clients_and_brokers_do_not_repeat_a_secret() {
                     .build()
                     .err()
                     .map(|error| format!("{error} {error:?}")),
-                BrokerConfig::new("data").set(name, &value).err().map(|error| format!("{error} {error:?}")),
+                BrokerConfig::new("data")
+                    .set(name, &value)
+                    .err()
+                    .map(|error| format!("{error} {error:?}")),
             ];
             for error in results.into_iter().flatten() {
                 errors += usize::from(error.contains("expected"));
@@ -143,7 +160,10 @@ fn settings_11_errors_of_the_command_do_not_repeat_a_secret() {
     sandbox.file("broker", format!("{secret}\nnum.partitions={secret}"));
     for (line, advice) in [
         (format!("topics list -b a:1,ada:{secret}@kafka:9092"), "in entry 2 of the list"),
-        (format!("doctor -b Endpoint=sb://a.example/;SharedAccessKey={secret}="), "expected host:port"),
+        (
+            format!("doctor -b Endpoint=sb://a.example/;SharedAccessKey={secret}="),
+            "expected host:port",
+        ),
         (format!("produce -t t -b a:1 -X bootstrap.servers=ada:{secret}@kafka:9092"), "with -b"),
         (format!("produce -t t -b a:1 -X sasl.password:{secret}"), "expected key=value"),
         (format!("produce -t t -b a:1 -X sasl.password:{secret}=="), "unknown setting"),

@@ -21,10 +21,16 @@ fn only_printed_records_are_accepted() {
 fn share_42_new_group_says_that_it_skips_old_records() {
     let sandbox = with_ten_records();
     assert!(
-        sandbox.run(&words("consume --share-group q -t t -c 0")).stderr.contains("reads only new records")
+        sandbox
+            .run(&words("consume --share-group q -t t -c 0"))
+            .stderr
+            .contains("reads only new records")
     );
     let logged = sandbox.run(&words("consume --share-group q -t t -c 1 -o beginning -v")).stderr;
-    assert!(logged.contains("joining the share group; a new group reads only new records"), "{logged}");
+    assert!(
+        logged.contains("joining the share group; a new group reads only new records"),
+        "{logged}"
+    );
 }
 
 #[test]
@@ -40,7 +46,8 @@ fn started_group_says_how_to_get_old_records() {
 fn group_id_of_the_file_is_not_used_with_a_share_group() {
     let sandbox = with_ten_records();
     sandbox.file("service", "group.id=billing");
-    let finished = sandbox.run(&words("--data data -F service consume --share-group q -t t -o 5 -e"));
+    let finished =
+        sandbox.run(&words("--data data -F service consume --share-group q -t t -o 5 -e"));
     let error = finished.error(2);
     assert!(error.contains("takes only -o beginning") && !error.contains("billing"), "{error}");
 }
@@ -52,12 +59,20 @@ fn share_group_is_listed_reset_and_deleted() {
     let json = |line| serde_json::from_str::<Value>(&sandbox.ok(&words(line))).expect("JSON");
     sandbox.ok(&words("groups reset q --create --share -t t --to-offset 4"));
     let listed = json("groups list --json");
-    assert_eq!(json!([listed["type"], listed["state"], listed["lag"]]), json!(["share", "Empty", 6]));
+    assert_eq!(
+        json!([listed["type"], listed["state"], listed["lag"]]),
+        json!(["share", "Empty", 6])
+    );
 
     let mut member = sandbox.start(&words("consume --share-group q -t t"));
     assert_eq!(member.first_line().trim(), "4");
     assert!(json("groups describe q --json")["partitions"][0]["members"][0].is_string());
-    assert!(sandbox.run(&words("groups reset q -t t --to-earliest")).error(1).contains("it has members"));
+    assert!(
+        sandbox
+            .run(&words("groups reset q -t t --to-earliest"))
+            .error(1)
+            .contains("it has members")
+    );
     member.signal(Signal::INT);
     member.finish().ok();
 
@@ -77,5 +92,7 @@ fn warnings_01_share_member_reports_a_missing_coordinator() {
     sandbox.ok(&words("topics create t"));
     sandbox.ok(&words("cluster intercept FindCoordinator error=COORDINATOR_NOT_AVAILABLE"));
     let mut member = sandbox.start(&words("consume --share-group q -t t"));
-    assert!(member.error_lines().any(|line| line.contains("cannot find the coordinator of group `q`")));
+    assert!(
+        member.error_lines().any(|line| line.contains("cannot find the coordinator of group `q`"))
+    );
 }

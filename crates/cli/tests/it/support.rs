@@ -92,10 +92,12 @@ impl Sandbox {
         self.start_with_variables(&[variable], args)
     }
 
-    /// Like [`start_with_variable`](Self::start_with_variable), with several. Removes the `KAFKA_*` variables of this process.
+    /// Like [`start_with_variable`](Self::start_with_variable), with several. Removes the `KAFKA_*`
+    /// variables of this process.
     pub(crate) fn start_with_variables(&self, variables: &[&str], args: &[&str]) -> Running {
         let mut command = self.command("env", &[variables, &[MILENA], args].concat());
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KAFKA_"))
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KAFKA_"))
         {
             command.env_remove(name);
         }
@@ -109,21 +111,28 @@ impl Sandbox {
         Running::new(self.command("sh", &[&script[..], args].concat()))
     }
 
-    /// Starts a command whose three streams are a pseudo-terminal. Its standard output is what that terminal receives.
+    /// Starts a command whose three streams are a pseudo-terminal. Its standard output is what that
+    /// terminal receives.
     #[cfg(target_os = "linux")]
     pub(crate) fn start_in_terminal(&self, args: &[&str]) -> Running {
-        let quoted: Vec<_> = [&[MILENA], args].concat().iter().map(|word| format!("'{word}'")).collect();
+        let quoted: Vec<_> =
+            [&[MILENA], args].concat().iter().map(|word| format!("'{word}'")).collect();
         // Without `-opost`, the kernel would add a carriage return to each line.
         let line = format!("stty -opost -echo cols 200 rows 50; exec {}", quoted.join(" "));
-        let mut command = self.command("script", &["--quiet", "--return", "--command", &line, "/dev/null"]);
+        let mut command =
+            self.command("script", &["--quiet", "--return", "--command", &line, "/dev/null"]);
         command.env("SHELL", "/bin/sh").env("TERM", "xterm").env_remove("NO_COLOR");
         Running::new(command)
     }
 
-    /// Like [`start`](Self::start), but appends standard error to `trace.log`, with all log levels and with backtraces.
+    /// Like [`start`](Self::start), but appends standard error to `trace.log`, with all log levels
+    /// and with backtraces.
     pub(crate) fn start_traced(&self, args: &[&str]) -> Running {
-        let script =
-            ["-c", "export RUST_LOG=trace RUST_BACKTRACE=full; exec \"$0\" \"$@\" 2>>trace.log", MILENA];
+        let script = [
+            "-c",
+            "export RUST_LOG=trace RUST_BACKTRACE=full; exec \"$0\" \"$@\" 2>>trace.log",
+            MILENA,
+        ];
         Running::new(self.command("sh", &[&script[..], args].concat()))
     }
 
@@ -137,7 +146,11 @@ impl Sandbox {
     }
 
     /// Runs a command with this standard input until it ends.
-    pub(crate) fn run_with<S: AsRef<OsStr>>(&self, args: &[S], input: impl AsRef<[u8]>) -> Finished {
+    pub(crate) fn run_with<S: AsRef<OsStr>>(
+        &self,
+        args: &[S],
+        input: impl AsRef<[u8]>,
+    ) -> Finished {
         let mut running = self.start(args);
         let (mut stdin, input) = (running.stdin(), input.as_ref().to_vec());
         let feeder = thread::spawn(move || {
@@ -172,7 +185,8 @@ impl Sandbox {
     /// Starts a cluster of three brokers and waits until it is ready.
     pub(crate) fn cluster(&self) -> (Running, String) {
         let session = ["-X", "broker.session.timeout.ms=500"];
-        let mut cluster = self.start(&[&["broker", "--brokers", "3", "--port", "0"][..], &session].concat());
+        let mut cluster =
+            self.start(&[&["broker", "--brokers", "3", "--port", "0"][..], &session].concat());
         let bootstrap = cluster.first_line();
         assert_eq!(bootstrap.split(',').count(), 3, "{bootstrap}");
         (cluster, bootstrap)
@@ -199,7 +213,8 @@ impl Finished {
         self.stderr.trim_end().lines().filter(|line| !is_change_notice(line)).collect()
     }
 
-    /// The only line on standard error that is no [notice of a change](is_change_notice). The command must have ended with this code.
+    /// The only line on standard error that is no [notice of a change](is_change_notice). The
+    /// command must have ended with this code.
     #[track_caller]
     pub(crate) fn error(self, code: i32) -> String {
         let stdout = String::from_utf8_lossy(&self.stdout).into_owned();
@@ -237,12 +252,14 @@ impl Running {
         self.child().stdout.take().expect("its output was not taken before")
     }
 
-    /// Waits for the first line of the output. Continues to read in the background, so that the command is not blocked.
+    /// Waits for the first line of the output. Continues to read in the background, so that the
+    /// command is not blocked.
     pub(crate) fn first_line(&mut self) -> String {
         self.lines().next().expect("a line")
     }
 
-    /// The lines of the output as they arrive. Reads all of them, so that the command is not blocked.
+    /// The lines of the output as they arrive. Reads all of them, so that the command is not
+    /// blocked.
     pub(crate) fn lines(&mut self) -> impl Iterator<Item = String> + use<> {
         let stdout = self.child().stdout.take().expect("its output was not taken before");
         if let Some(mut stderr) = self.child().stderr.take() {
@@ -251,12 +268,14 @@ impl Running {
         lines_of(stdout)
     }
 
-    /// Waits for the first line of standard error that is no [notice of a change](is_change_notice). Continues to read in the background.
+    /// Waits for the first line of standard error that is no [notice of a
+    /// change](is_change_notice). Continues to read in the background.
     pub(crate) fn first_error(&mut self) -> String {
         self.error_lines().find(|line| !is_change_notice(line)).expect("a line")
     }
 
-    /// The lines of standard error as they arrive. Call it before [`first_line`](Self::first_line), which discards them otherwise.
+    /// The lines of standard error as they arrive. Call it before [`first_line`](Self::first_line),
+    /// which discards them otherwise.
     pub(crate) fn error_lines(&mut self) -> impl Iterator<Item = String> + use<> {
         lines_of(self.child().stderr.take().expect("its errors were not taken before"))
     }
@@ -277,8 +296,9 @@ impl Running {
         kill_process(self.pid, signal).expect("the process is there");
     }
 
-    /// Sends a signal just after `milena produce` has read the end of its input, as when Ctrl-C ends a whole pipeline. Returns false if
-    /// the machine was too slow for that: the command may then take the input as complete.
+    /// Sends a signal just after `milena produce` has read the end of its input, as when Ctrl-C
+    /// ends a whole pipeline. Returns false if the machine was too slow for that: the command may
+    /// then take the input as complete.
     pub(crate) fn end_input_with(&self, input: ChildStdin, signal: Signal) -> bool {
         let is_reader = |task: std::fs::DirEntry| {
             std::fs::read(task.path().join("comm")).is_ok_and(|name| name == b"milena-input\n")
@@ -298,7 +318,8 @@ impl Running {
         self.end();
     }
 
-    /// Waits until the process ends. Drops its notices about a late broker: [`error_lines`](Self::error_lines) has them.
+    /// Waits until the process ends. Drops its notices about a late broker:
+    /// [`error_lines`](Self::error_lines) has them.
     #[track_caller]
     pub(crate) fn finish(mut self) -> Finished {
         let mut child = self.child.take().expect("it has not been waited for");
@@ -334,17 +355,23 @@ impl Drop for Running {
 
 /// Lets the commands start with the default action for SIGHUP, even if the tests run under `nohup`.
 ///
-/// A child inherits an ignored signal, and the command respects that, so a test that stops it with SIGHUP would wait forever. A handler is
-/// not inherited. So if this process ignores SIGHUP, it gets a handler that does nothing instead, and still survives its terminal.
+/// A child inherits an ignored signal, and the command respects that, so a test that stops it with
+/// SIGHUP would wait forever. A handler is not inherited. So if this process ignores SIGHUP, it
+/// gets a handler that does nothing instead, and still survives its terminal.
 fn stop_passing_on_ignored_sighup() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // The command, too, only knows of an ignored signal where this file exists. SIGHUP is the lowest bit.
+        // The command, too, only knows of an ignored signal where this file exists. SIGHUP is the
+        // lowest bit.
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let Some(ignored) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else { return };
+        let Some(ignored) = status.lines().find_map(|line| line.strip_prefix("SigIgn:")) else {
+            return;
+        };
         if u64::from_str_radix(ignored.trim(), 16).expect("a mask of signals") & 1 == 1 {
-            let runtime =
-                tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime");
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_io()
+                .build()
+                .expect("a runtime");
             // Tokio never removes a handler, so it outlives the stream and the runtime.
             let context = runtime.enter();
             drop(signal(SignalKind::hangup()).expect("a handler for SIGHUP"));
@@ -364,14 +391,18 @@ fn is_change_notice(line: &str) -> bool {
         "using the schema registry at ",
         "created topic ",
     ];
-    line.strip_prefix("milena: ").is_some_and(|text| starts.iter().any(|start| text.starts_with(start)))
+    line.strip_prefix("milena: ")
+        .is_some_and(|text| starts.iter().any(|start| text.starts_with(start)))
 }
 
-/// Whether a command that has run for this time may have printed the line only because the machine is busy.
+/// Whether a command that has run for this time may have printed the line only because the machine
+/// is busy.
 fn is_late_broker_notice(line: &str, elapsed: Duration) -> bool {
-    let is_warning = line.contains(" WARN ") && line.contains("accepts connections, but has not answered");
+    let is_warning =
+        line.contains(" WARN ") && line.contains("accepts connections, but has not answered");
     (is_warning && elapsed >= Duration::from_secs(1))
-        || (line.starts_with("milena: no broker has answered yet (") && elapsed >= Duration::from_secs(2))
+        || (line.starts_with("milena: no broker has answered yet (")
+            && elapsed >= Duration::from_secs(2))
 }
 
 /// The lines of a stream as they arrive. Reads all of them.

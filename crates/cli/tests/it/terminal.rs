@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Sandbox, words};
 
-/// Sets the title, writes the clipboard, clears the screen with a C1 control, overwrites the line, and reverses it.
+/// Sets the title, writes the clipboard, clears the screen with a C1 control, overwrites the line,
+/// and reverses it.
 const HOSTILE: &str = "<\x1b]0;T\x07\x1b]52;c;eA==\x1b\\\u{9b}2J\r\x08\x7f\u{202e}é>";
 const ESCAPED: &str = r"<\u001b]0;T\u0007\u001b]52;c;eA==\u001b\\u009b2J\r\u0008\u007f\u202eé>";
 
@@ -14,7 +15,10 @@ const ESCAPED: &str = r"<\u001b]0;T\u0007\u001b]52;c;eA==\u001b\\u009b2J\r\u0008
 #[track_caller]
 fn shown(sandbox: &Sandbox, args: &[&str]) -> String {
     let text = String::from_utf8(sandbox.start_in_terminal(args).finish().stdout).unwrap();
-    assert!(!text.contains(|c: char| c.is_control() && c != '\n' || c == '\u{202e}'), "{args:?}: {text:?}");
+    assert!(
+        !text.contains(|c: char| c.is_control() && c != '\n' || c == '\u{202e}'),
+        "{args:?}: {text:?}"
+    );
     text
 }
 
@@ -29,7 +33,10 @@ fn with_hostile_record() -> Sandbox {
 fn command_20_record_is_escaped_in_each_format() {
     let sandbox = with_hostile_record();
     assert_eq!(shown(&sandbox, &words("consume t -e")), format!("{ESCAPED}\n"));
-    assert_eq!(shown(&sandbox, &words("consume t -e -f %k,%h")), format!("{ESCAPED},{ESCAPED}={ESCAPED}"));
+    assert_eq!(
+        shown(&sandbox, &words("consume t -e -f %k,%h")),
+        format!("{ESCAPED},{ESCAPED}={ESCAPED}")
+    );
     let record: Value = shown(&sandbox, &words("consume t -e --json")).parse().unwrap();
     assert_eq!([&record["key"], &record["payload"], &record["headers"][0]["key"]], [HOSTILE; 3]);
 }
@@ -74,7 +81,8 @@ fn command_20_names_and_errors_from_the_broker_are_escaped() {
 #[test]
 fn command_22_format_can_have_colours() {
     let sandbox = with_hostile_record();
-    let text = sandbox.start_in_terminal(&words(r"consume t -e -f \x1b[31m%s\x1b[0m\r\n")).finish().ok();
+    let text =
+        sandbox.start_in_terminal(&words(r"consume t -e -f \x1b[31m%s\x1b[0m\r\n")).finish().ok();
     assert_eq!(text, format!("\x1b[31m{ESCAPED}\x1b[0m\r\n"));
 }
 
@@ -102,10 +110,13 @@ fn command_20_no_output_bypasses_the_escaping() {
         if path.is_dir() {
             paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
         } else if !path.ends_with("output/terminal.rs") {
-            let source =
-                String::from_utf8_lossy(&std::fs::read(&path).unwrap()).replace(char::is_whitespace, "");
-            for rest in ["io::stdout", "io::stderr"].iter().flat_map(|stream| source.split(stream).skip(1)) {
-                let only_asks = rest.starts_with("().is_terminal()") || rest.starts_with("().as_fd()");
+            let source = String::from_utf8_lossy(&std::fs::read(&path).unwrap())
+                .replace(char::is_whitespace, "");
+            for rest in
+                ["io::stdout", "io::stderr"].iter().flat_map(|stream| source.split(stream).skip(1))
+            {
+                let only_asks =
+                    rest.starts_with("().is_terminal()") || rest.starts_with("().as_fd()");
                 assert!(only_asks, "{}: write through `Sink`, `print` or `say`", path.display());
             }
         }

@@ -7,18 +7,26 @@ use crate::support::{Sandbox, words};
 #[test]
 fn topics_from_creation_to_deletion() {
     let sandbox = Sandbox::new();
-    let created = sandbox.ok(&["topics", "create", "-t", "quakes", "-p", "3", "-c", "retention.ms=1000000"]);
+    let created =
+        sandbox.ok(&["topics", "create", "-t", "quakes", "-p", "3", "-c", "retention.ms=1000000"]);
     assert!(created.contains("quakes") && created.contains("3 partitions"), "{created}");
     sandbox.ok(&["topics", "create", "-t", "other"]);
 
     let list = sandbox.ok(&["topics", "list"]);
-    let names: Vec<&str> = list.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
+    let names: Vec<&str> =
+        list.lines().skip(1).filter_map(|line| line.split_whitespace().next()).collect();
     assert_eq!(names, ["other", "quakes"]);
 
     let description = sandbox.ok(&["topics", "describe", "quakes"]);
     assert!(description.contains("retention.ms=1000000"), "{description}");
-    assert_eq!(description.lines().filter(|line| line.trim_start().starts_with(['0', '1', '2'])).count(), 3);
-    assert!(!description.contains("segment.bytes"), "only what differs from the default: {description}");
+    assert_eq!(
+        description.lines().filter(|line| line.trim_start().starts_with(['0', '1', '2'])).count(),
+        3
+    );
+    assert!(
+        !description.contains("segment.bytes"),
+        "only what differs from the default: {description}"
+    );
     let json: serde_json::Value =
         serde_json::from_str(&sandbox.ok(&["topics", "describe", "quakes", "--json"])).unwrap();
     assert_eq!(json["partitions"].as_array().unwrap().len(), 3);
@@ -57,7 +65,8 @@ fn metadata_shows_brokers_and_partitions() {
     let (host, port) = bootstrap.rsplit_once(':').unwrap();
     assert!(text.contains(host) && text.contains(port), "{text}");
     assert!(text.contains("version") && text.contains("controller"), "{text}");
-    let json: serde_json::Value = serde_json::from_str(&sandbox.ok(&["metadata", "--json"])).unwrap();
+    let json: serde_json::Value =
+        serde_json::from_str(&sandbox.ok(&["metadata", "--json"])).unwrap();
     assert_eq!(json["nodes"][0]["port"].to_string(), port);
     assert_eq!(json["topics"][0]["topic"], "t");
     assert_eq!(json["topics"][0]["partitions"][1]["leader"], json["nodes"][0]["id"]);
@@ -82,7 +91,8 @@ fn reading_commands_create_no_data_directory() {
     let listed = sandbox.run(&["topics", "list"]);
     assert!(listed.status.success(), "{}", listed.stderr);
     let error = sandbox.run(&["consume", "-t", "t"]).error(1);
-    for (text, expected) in [(listed.stderr, "there are no topics"), (error, "there is no topic t")] {
+    for (text, expected) in [(listed.stderr, "there are no topics"), (error, "there is no topic t")]
+    {
         assert!(text.contains(expected) && text.contains(data.to_str().unwrap()), "{text}");
     }
     assert!(!data.exists());
@@ -101,7 +111,10 @@ fn first_use_of_the_default_directory_is_announced() {
     let sandbox = Sandbox::new();
     let create = |topic| sandbox.run(&["--data", "./.milena", "topics", "create", topic]).stderr;
     assert!(create("a").contains("created ./.milena for the embedded broker"));
-    assert_eq!(create("b"), "milena: using the embedded broker on ./.milena (started for this command)\n");
+    assert_eq!(
+        create("b"),
+        "milena: using the embedded broker on ./.milena (started for this command)\n"
+    );
 }
 
 #[test]

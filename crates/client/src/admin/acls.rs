@@ -14,8 +14,8 @@ use super::{AdminRequest, PerItem};
 use crate::error::{Error, Result};
 
 impl Admin {
-    /// Creates ACLs. An ACL that already exists is not an error. An embedded cluster applies them before it answers; on Apache Kafka, each
-    /// broker learns of them a little later.
+    /// Creates ACLs. An ACL that already exists is not an error. An embedded cluster applies them
+    /// before it answers; on Apache Kafka, each broker learns of them a little later.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
@@ -43,15 +43,18 @@ impl Admin {
         });
         let request = Versioned::new(CreateAclsRequest { creations: creations.collect() });
         AdminRequest::new(self, async move |call| {
-            let results = call.send(Target::Any, request, RetryPolicy::lost()).await?.results.into_iter();
+            let results =
+                call.send(Target::Any, request, RetryPolicy::lost()).await?.results.into_iter();
             PerItem::by_position(
                 acls,
-                results.map(|result| Error::check_response(result.error_code, result.error_message)),
+                results
+                    .map(|result| Error::check_response(result.error_code, result.error_message)),
             )
         })
     }
 
-    /// Returns the ACLs that `filter` selects, sorted by resource. `AclFilter::default()` selects all of them.
+    /// Returns the ACLs that `filter` selects, sorted by resource. `AclFilter::default()` selects
+    /// all of them.
     pub fn describe_acls(&self, filter: impl Into<AclFilter>) -> AdminRequest<Vec<AclBinding>> {
         let filter = filter.into();
         let request = Versioned::new(wire_filter!(DescribeAclsRequest, filter));
@@ -60,7 +63,8 @@ impl Admin {
             Error::check_response(response.error_code, response.error_message)?;
             let mut acls = Vec::new();
             for resource in response.resources {
-                let pattern = pattern(resource.resource_type, resource.resource_name, resource.pattern_type);
+                let pattern =
+                    pattern(resource.resource_type, resource.resource_name, resource.pattern_type);
                 acls.extend(resource.acls.into_iter().map(|acl| binding(pattern.clone(), acl)));
             }
             acls.sort_unstable();
@@ -68,7 +72,8 @@ impl Admin {
         })
     }
 
-    /// Deletes the ACLs that the filters select, and returns them. An [`AclBinding`] and a [`ResourcePattern`] are filters, too.
+    /// Deletes the ACLs that the filters select, and returns them. An [`AclBinding`] and a
+    /// [`ResourcePattern`] are filters, too.
     pub fn delete_acls<F: Into<AclFilter>>(
         &self,
         filters: impl IntoIterator<Item = F>,

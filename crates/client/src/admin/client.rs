@@ -56,7 +56,8 @@ impl AdminBuilder {
         handle.set_max_retries(config.retries);
         let signal = Arc::clone(handle.signal());
         let max_frame = config.client.max_response_size;
-        let driver = driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+        let driver =
+            driver::spawn("milena-admin", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         let (timeout, request_timeout) = (config.api_timeout, config.client.request_timeout);
         Ok(Admin(Arc::new(Client { handle, clock, driver, timeout, request_timeout })))
     }
@@ -64,8 +65,9 @@ impl AdminBuilder {
 
 /// Manages a Kafka cluster: its topics, settings, replicas, groups, transactions and permissions.
 ///
-/// Each method returns an [`AdminRequest`](super::AdminRequest). Set its options first; awaiting it sends the request.
-/// Requests can run at the same time. The client is cheap to clone, and closes when the last clone is dropped.
+/// Each method returns an [`AdminRequest`](super::AdminRequest). Set its options first; awaiting it
+/// sends the request. Requests can run at the same time. The client is cheap to clone, and closes
+/// when the last clone is dropped.
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
@@ -95,8 +97,8 @@ pub(super) struct Client {
 }
 
 impl Admin {
-    /// Creates an admin client with Kafka's defaults. `cluster` is a list of addresses, such as `host:port,host:port`, or a
-    /// [`ClientConfig`].
+    /// Creates an admin client with Kafka's defaults. `cluster` is a list of addresses, such as
+    /// `host:port,host:port`, or a [`ClientConfig`].
     ///
     /// # Errors
     /// Like [`AdminBuilder::build`].
@@ -106,7 +108,8 @@ impl Admin {
 
     /// Returns a builder, to change settings before the client is created.
     pub fn builder(cluster: impl Into<ClientConfig>) -> AdminBuilder {
-        let settings = cluster.into().into_settings(|client| AdminConfig { client, ..Default::default() });
+        let settings =
+            cluster.into().into_settings(|client| AdminConfig { client, ..Default::default() });
         AdminBuilder { settings, topics: MetadataTopics::Wanted }
     }
 
@@ -129,8 +132,8 @@ impl Admin {
         MetadataWatch::new(self.0.handle.metadata().clone(), Arc::clone(&self.0.clock))
     }
 
-    /// Closes the client, and waits until its connections are closed. Requests in flight fail. If this future is dropped, the
-    /// client closes in the background.
+    /// Closes the client, and waits until its connections are closed. Requests in flight fail. If
+    /// this future is dropped, the client closes in the background.
     pub async fn close(&self) {
         if self.0.clock.process.is_forked() {
             return;
@@ -141,7 +144,8 @@ impl Admin {
 }
 
 impl ClientConfig {
-    /// Checks that the cluster can be reached and accepts the login, for example when a service starts. Dropping the future has no effect.
+    /// Checks that the cluster can be reached and accepts the login, for example when a service
+    /// starts. Dropping the future has no effect.
     ///
     /// # Errors
     /// A setting is invalid, or each address has failed once. The text contains the last cause.
@@ -174,7 +178,10 @@ mod tests {
 
     #[tokio::test]
     async fn admin_43_duplicate_group_is_refused_before_sending() -> Result<()> {
-        let error = Admin::new("localhost:1")?.delete_groups(["a", "b", "a"]).await.expect_err("a duplicate");
+        let error = Admin::new("localhost:1")?
+            .delete_groups(["a", "b", "a"])
+            .await
+            .expect_err("a duplicate");
         assert_eq!(error.to_string(), "the call names `a` twice");
         Ok(())
     }

@@ -21,7 +21,8 @@ use crate::error::{Error, ErrorKind, Result};
 pub struct ClusterDescription {
     /// Its id.
     pub cluster_id: String,
-    /// The broker for requests to the controller. With KRaft this is any broker: see [`Admin::describe_metadata_quorum`].
+    /// The broker for requests to the controller. With KRaft this is any broker: see
+    /// [`Admin::describe_metadata_quorum`].
     pub controller: Option<NodeId>,
     /// Its brokers, by id.
     pub brokers: Vec<BrokerDescription>,
@@ -75,7 +76,8 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| {
             let mut cluster = match describe(&call).await {
                 Err(error)
-                    if error.kind() == ErrorKind::Unsupported && !call.options.includes_fenced_brokers =>
+                    if error.kind() == ErrorKind::Unsupported
+                        && !call.options.includes_fenced_brokers =>
                 {
                     describe_with_metadata(&call).await?
                 }
@@ -86,11 +88,14 @@ impl Admin {
         })
     }
 
-    /// Removes the registration of a broker that has left the cluster permanently. Its replicas stay assigned to it.
+    /// Removes the registration of a broker that has left the cluster permanently. Its replicas
+    /// stay assigned to it.
     pub fn unregister_broker(&self, broker_id: NodeId) -> AdminRequest<()> {
         AdminRequest::new(self, async move |call: Call| {
             let response = call
-                .ask_controller(UnregisterBrokerRequest { broker_id }, |response| response.error_code)
+                .ask_controller(UnregisterBrokerRequest { broker_id }, |response| {
+                    response.error_code
+                })
                 .await?;
             Error::check_response(response.error_code, response.error_message)
         })
@@ -112,7 +117,9 @@ impl Admin {
                 supported: supported
                     .map(|feature| (feature.name, feature.min_version..=feature.max_version))
                     .collect(),
-                finalized: finalized.map(|feature| (feature.name, feature.max_version_level)).collect(),
+                finalized: finalized
+                    .map(|feature| (feature.name, feature.max_version_level))
+                    .collect(),
                 finalized_epoch: known(response.finalized_features_epoch),
             })
         })
@@ -124,7 +131,9 @@ impl Admin {
         updates: impl IntoIterator<Item = (T, FeatureUpdate)>,
     ) -> AdminRequest<PerItem<String, ()>, AlterOptions> {
         self.request_items(ItemCall::with_inputs(
-            ItemRoute::to(Target::Controller, |name: String| Subject::Other(format!("feature {name}"))),
+            ItemRoute::to(Target::Controller, |name: String| {
+                Subject::Other(format!("feature {name}"))
+            }),
             updates.into_iter().map(|(name, update)| (name.into(), update)),
             |updates, options| {
                 let updates = updates.into_iter().map(|(feature, update)| {
@@ -133,7 +142,12 @@ impl Admin {
                         FeatureUpdate::SafeDowngrade(level) => (2, level),
                         FeatureUpdate::UnsafeDowngrade(level) => (3, level),
                     };
-                    FeatureUpdateKey { feature, max_version_level, upgrade_type, allow_downgrade: false }
+                    FeatureUpdateKey {
+                        feature,
+                        max_version_level,
+                        upgrade_type,
+                        allow_downgrade: false,
+                    }
                 });
                 UpdateFeaturesRequest {
                     feature_updates: updates.collect(),
@@ -145,12 +159,12 @@ impl Admin {
                 ItemError::check(response.error_code, response.error_message)?;
                 // Version 2 has no results for single features.
                 let implied = names.iter().filter(|_| response.results.is_empty());
-                let mut results: BTreeMap<_, _> = implied.map(|name| (name.clone(), Ok(()))).collect();
+                let mut results: BTreeMap<_, _> =
+                    implied.map(|name| (name.clone(), Ok(()))).collect();
                 results.extend(
-                    response
-                        .results
-                        .into_iter()
-                        .map(|one| (one.feature, ItemError::check(one.error_code, one.error_message))),
+                    response.results.into_iter().map(|one| {
+                        (one.feature, ItemError::check(one.error_code, one.error_message))
+                    }),
                 );
                 Ok(results)
             },
@@ -174,7 +188,8 @@ async fn describe(call: &Call) -> Result<ClusterDescription> {
         rack: broker.rack,
         is_fenced: broker.is_fenced,
     });
-    let allowed = (0..31).filter(|code: &i8| response.cluster_authorized_operations & (1 << *code) != 0);
+    let allowed =
+        (0..31).filter(|code: &i8| response.cluster_authorized_operations & (1 << *code) != 0);
     Ok(ClusterDescription {
         cluster_id: response.cluster_id,
         controller: known(response.controller_id),

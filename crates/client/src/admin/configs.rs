@@ -4,7 +4,9 @@ use std::fmt;
 
 use milena_core::admin::{ItemCall, ItemError, ItemRoute, Subject, Target};
 use milena_core::cluster::NodeId;
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
@@ -136,7 +138,9 @@ impl ConfigSource {
     ];
 
     fn from_code(code: i8) -> Self {
-        Self::ALL.get(usize::from(code.cast_unsigned())).map_or(Self::Unknown, |(source, _)| *source)
+        Self::ALL
+            .get(usize::from(code.cast_unsigned()))
+            .map_or(Self::Unknown, |(source, _)| *source)
     }
 }
 
@@ -162,9 +166,11 @@ pub struct ConfigEntry {
     pub read_only: bool,
     /// Whether it is secret.
     pub is_sensitive: bool,
-    /// The description of the setting, if you asked for it with [`AdminRequest::include_documentation`].
+    /// The description of the setting, if you asked for it with
+    /// [`AdminRequest::include_documentation`].
     pub documentation: Option<String>,
-    /// All sources that set this value, in order of precedence. If the first one is deleted, the next one applies.
+    /// All sources that set this value, in order of precedence. If the first one is deleted, the
+    /// next one applies.
     pub synonyms: Vec<ConfigSynonym>,
 }
 
@@ -180,7 +186,8 @@ pub struct ConfigSynonym {
     pub source: ConfigSource,
 }
 
-/// Changes to the settings of one resource. They are made together or not at all, and its other settings stay.
+/// Changes to the settings of one resource. They are made together or not at all, and its other
+/// settings stay.
 #[derive(Clone, Debug)]
 pub struct ConfigAlteration {
     resource: ConfigResource,
@@ -254,7 +261,11 @@ impl Admin {
             |resources, options| {
                 let resources = resources.into_iter().map(|resource| {
                     let (resource_type, resource_name) = resource.into_wire();
-                    DescribeConfigsResource { resource_type, resource_name, configuration_keys: None }
+                    DescribeConfigsResource {
+                        resource_type,
+                        resource_name,
+                        configuration_keys: None,
+                    }
                 });
                 DescribeConfigsRequest {
                     resources: resources.collect(),
@@ -267,7 +278,10 @@ impl Admin {
                     result.configs.sort_by(|a, b| a.name.cmp(&b.name));
                     let entries = ItemError::check(result.error_code, result.error_message)
                         .map(|()| result.configs.into_iter().map(entry).collect());
-                    Some((ConfigResource::from_wire(result.resource_type, result.resource_name)?, entries))
+                    Some((
+                        ConfigResource::from_wire(result.resource_type, result.resource_name)?,
+                        entries,
+                    ))
                 });
                 Ok(results)
             },
@@ -282,7 +296,8 @@ impl Admin {
         self.describe_configs([ConfigResource::topic(topic)]).and_then(PerItem::one)
     }
 
-    /// Changes settings. There is no call for the older AlterConfigs, which removes all settings that it does not name.
+    /// Changes settings. There is no call for the older AlterConfigs, which removes all settings
+    /// that it does not name.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
@@ -306,7 +321,8 @@ impl Admin {
             },
             |_, response| {
                 let results = response.responses.into_iter().filter_map(|result| {
-                    let resource = ConfigResource::from_wire(result.resource_type, result.resource_name)?;
+                    let resource =
+                        ConfigResource::from_wire(result.resource_type, result.resource_name)?;
                     Some((resource, ItemError::check(result.error_code, result.error_message)))
                 });
                 Ok(results)
@@ -314,7 +330,8 @@ impl Admin {
         ))
     }
 
-    /// Returns the topics, brokers, loggers, subscriptions, and the groups that have settings, sorted. Needs Kafka 4.1.
+    /// Returns the topics, brokers, loggers, subscriptions, and the groups that have settings,
+    /// sorted. Needs Kafka 4.1.
     pub fn list_config_resources(&self) -> AdminRequest<Vec<ConfigResource>> {
         AdminRequest::new(self, async move |call: Call| {
             list(&call, vec![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP]).await
@@ -323,10 +340,14 @@ impl Admin {
 
     /// Returns the subscriptions to the metrics of clients, sorted.
     pub fn list_client_metrics_resources(&self) -> AdminRequest<Vec<ConfigResource>> {
-        AdminRequest::new(self, async move |call: Call| match list(&call, vec![CLIENT_METRICS]).await {
-            // Version 0 has no field for types, and returns only subscriptions.
-            Err(error) if error.kind() == ErrorKind::Unsupported => list(&call, Vec::new()).await,
-            listed => listed,
+        AdminRequest::new(self, async move |call: Call| {
+            match list(&call, vec![CLIENT_METRICS]).await {
+                // Version 0 has no field for types, and returns only subscriptions.
+                Err(error) if error.kind() == ErrorKind::Unsupported => {
+                    list(&call, Vec::new()).await
+                }
+                listed => listed,
+            }
         })
     }
 }
@@ -335,14 +356,16 @@ async fn list(call: &Call, resource_types: Vec<i8>) -> Result<Vec<ConfigResource
     let response = call.ask_any(ListConfigResourcesRequest { resource_types }).await?;
     Error::check_response(response.error_code, None)?;
     let listed = response.config_resources.into_iter();
-    let mut resources: Vec<_> =
-        listed.filter_map(|one| ConfigResource::from_wire(one.resource_type, one.resource_name)).collect();
+    let mut resources: Vec<_> = listed
+        .filter_map(|one| ConfigResource::from_wire(one.resource_type, one.resource_name))
+        .collect();
     resources.sort();
     Ok(resources)
 }
 
 fn entry(config: DescribeConfigsResourceResult) -> ConfigEntry {
-    let (source, is_sensitive) = (ConfigSource::from_code(config.config_source), config.is_sensitive);
+    let (source, is_sensitive) =
+        (ConfigSource::from_code(config.config_source), config.is_sensitive);
     let synonyms = config.synonyms.into_iter().map(|synonym| ConfigSynonym {
         name: synonym.name,
         value: synonym.value.filter(|_| !is_sensitive),

@@ -1,5 +1,5 @@
-//! The calls for delegation tokens (KIP-48). Brokers accept them only from a client that has authenticated with something other than a
-//! delegation token.
+//! The calls for delegation tokens (KIP-48). Brokers accept them only from a client that has
+//! authenticated with something other than a delegation token.
 
 use std::time::Duration;
 
@@ -71,15 +71,19 @@ impl DelegationToken {
 }
 
 impl Admin {
-    /// Creates a token. The request is not repeated after a lost response, because that could create a second token.
-    pub fn create_delegation_token(&self, token: NewDelegationToken) -> AdminRequest<DelegationToken> {
-        // Empty texts stand for the caller. Null would do that too, but brokers before Kafka 3.3 have no version that can encode it.
-        let (owner_type, owner_name) = token.owner.as_deref().map(split_principal).unwrap_or_default();
-        let renewers = token
-            .renewers
-            .iter()
-            .map(|renewer| split_principal(renewer))
-            .map(|(principal_type, principal_name)| CreatableRenewers { principal_type, principal_name });
+    /// Creates a token. The request is not repeated after a lost response, because that could
+    /// create a second token.
+    pub fn create_delegation_token(
+        &self,
+        token: NewDelegationToken,
+    ) -> AdminRequest<DelegationToken> {
+        // Empty texts stand for the caller. Null would do that too, but brokers before Kafka 3.3
+        // have no version that can encode it.
+        let (owner_type, owner_name) =
+            token.owner.as_deref().map(split_principal).unwrap_or_default();
+        let renewers = token.renewers.iter().map(|renewer| split_principal(renewer)).map(
+            |(principal_type, principal_name)| CreatableRenewers { principal_type, principal_name },
+        );
         let request = CreateDelegationTokenRequest {
             owner_principal_type: Some(owner_type),
             owner_principal_name: Some(owner_name),
@@ -87,7 +91,8 @@ impl Admin {
             max_lifetime_ms: millis(token.max_lifetime),
         };
         AdminRequest::new(self, async move |call: Call| {
-            let created = call.send(Target::Any, Versioned::new(request), RetryPolicy::never()).await?;
+            let created =
+                call.send(Target::Any, Versioned::new(request), RetryPolicy::never()).await?;
             Error::check_response(created.error_code, None)?;
             Ok(DelegationToken {
                 token_id: created.token_id,
@@ -124,9 +129,15 @@ impl Admin {
     }
 
     /// Renews a token for `period`, or for the broker's default. Returns the new expiry timestamp.
-    pub fn renew_delegation_token(&self, hmac: &[u8], period: Option<Duration>) -> AdminRequest<i64> {
-        let request =
-            RenewDelegationTokenRequest { hmac: secret_bytes(hmac), renew_period_ms: millis(period) };
+    pub fn renew_delegation_token(
+        &self,
+        hmac: &[u8],
+        period: Option<Duration>,
+    ) -> AdminRequest<i64> {
+        let request = RenewDelegationTokenRequest {
+            hmac: secret_bytes(hmac),
+            renew_period_ms: millis(period),
+        };
         AdminRequest::new(self, async move |call: Call| {
             let renewed = call.ask_any(request).await?;
             Error::check_response(renewed.error_code, None).map(|()| renewed.expiry_timestamp_ms)
@@ -134,9 +145,15 @@ impl Admin {
     }
 
     /// Ends a token after `period`, or at once. Returns the new expiry timestamp.
-    pub fn expire_delegation_token(&self, hmac: &[u8], period: Option<Duration>) -> AdminRequest<i64> {
-        let request =
-            ExpireDelegationTokenRequest { hmac: secret_bytes(hmac), expiry_time_period_ms: millis(period) };
+    pub fn expire_delegation_token(
+        &self,
+        hmac: &[u8],
+        period: Option<Duration>,
+    ) -> AdminRequest<i64> {
+        let request = ExpireDelegationTokenRequest {
+            hmac: secret_bytes(hmac),
+            expiry_time_period_ms: millis(period),
+        };
         AdminRequest::new(self, async move |call: Call| {
             let expired = call.ask_any(request).await?;
             Error::check_response(expired.error_code, None).map(|()| expired.expiry_timestamp_ms)

@@ -7,10 +7,13 @@ use std::time::Duration;
 use milena_core::cluster::TopicPartition;
 
 use super::client::Admin;
-use super::{AdminRequest, Call, GroupDescription, GroupProgress, GroupState, OffsetSpec, PerItem, names};
+use super::{
+    AdminRequest, Call, GroupDescription, GroupProgress, GroupState, OffsetSpec, PerItem, names,
+};
 use crate::error::{Error, ErrorKind, Result};
 
-/// How long to wait for a leader that has just died. Longer than broker.session.timeout.ms, after which another replica leads.
+/// How long to wait for a leader that has just died. Longer than broker.session.timeout.ms, after
+/// which another replica leads.
 const END_OFFSET_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The result of [`Admin::describe_group_lag`].
@@ -29,7 +32,8 @@ pub struct LagReport {
 pub struct GroupLag {
     /// The type, the state and the members.
     pub description: GroupDescription,
-    /// The partitions with an owner or a committed offset, and the other partitions of their topics that have got records.
+    /// The partitions with an owner or a committed offset, and the other partitions of their topics
+    /// that have got records.
     pub partitions: BTreeMap<TopicPartition, PartitionLag>,
     /// Why the group's offsets could not be read. No partition has a committed offset then.
     pub offsets_error: Option<Error>,
@@ -47,37 +51,48 @@ pub struct PartitionLag {
     pub end: Option<i64>,
     /// The unfinished records of a share group, according to the broker.
     pub share_lag: Option<i64>,
-    /// The members that have the partition, as indexes of [`GroupDescription::members`]. Only a share group has several.
+    /// The members that have the partition, as indexes of [`GroupDescription::members`]. Only a
+    /// share group has several.
     pub owners: Vec<usize>,
-    /// Whether the group's members read other topics, but not this one. Such a partition is not included in any total.
+    /// Whether the group's members read other topics, but not this one. Such a partition is not
+    /// included in any total.
     ///
-    /// It is `false` while the assignment is unknown: without members, and during the rebalance of a classic group.
+    /// It is `false` while the assignment is unknown: without members, and during the rebalance of
+    /// a classic group.
     pub is_topic_unassigned: bool,
 }
 
 impl PartitionLag {
     /// Returns the number of offsets that the group has not finished, and that still exist.
     ///
-    /// `None` without a committed offset or an end, and if the committed offset [is beyond the end](Self::is_beyond_end).
+    /// `None` without a committed offset or an end, and if the committed offset [is beyond the
+    /// end](Self::is_beyond_end).
     pub fn lag(&self) -> Option<i64> {
         if self.is_beyond_end() {
             return None;
         }
-        let unread = self.end.zip(self.next_offset()).map(|(end, next)| end.saturating_sub(next).max(0));
-        // Take the smaller figure: the broker's lag of a share group excludes finished records, but includes deleted ones.
+        let unread =
+            self.end.zip(self.next_offset()).map(|(end, next)| end.saturating_sub(next).max(0));
+        // Take the smaller figure: the broker's lag of a share group excludes finished records, but
+        // includes deleted ones.
         [self.share_lag, unread].into_iter().flatten().min()
     }
 
-    /// Whether the committed offset is larger than the end, for example after a restore or an unclean leader election.
+    /// Whether the committed offset is larger than the end, for example after a restore or an
+    /// unclean leader election.
     ///
-    /// A member that starts now follows auto.offset.reset. One that starts after the log has grown skips records without an error.
+    /// A member that starts now follows auto.offset.reset. One that starts after the log has grown
+    /// skips records without an error.
     pub fn is_beyond_end(&self) -> bool {
         self.committed.zip(self.end).is_some_and(|(committed, end)| committed > end)
     }
 
-    /// Returns the number of offsets from the committed offset to the start of the log. Their records were deleted unread.
+    /// Returns the number of offsets from the committed offset to the start of the log. Their
+    /// records were deleted unread.
     pub fn deleted_unread(&self) -> i64 {
-        self.committed.zip(self.start).map_or(0, |(committed, start)| start.saturating_sub(committed).max(0))
+        self.committed
+            .zip(self.start)
+            .map_or(0, |(committed, start)| start.saturating_sub(committed).max(0))
     }
 
     /// Returns the first offset that the group has not finished, and that still exists.
@@ -90,15 +105,18 @@ impl PartitionLag {
     }
 }
 
-/// The lag of several partitions, without those of topics that the group has left. Collect it from [`PartitionLag`]s.
+/// The lag of several partitions, without those of topics that the group has left. Collect it from
+/// [`PartitionLag`]s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LagSummary {
     /// The sum over the partitions whose lag is known. `None` if there are none.
     pub total: Option<i64>,
-    /// The number of partitions that may have records, but have no committed offset or no known end.
+    /// The number of partitions that may have records, but have no committed offset or no known
+    /// end.
     pub unknown_partitions: usize,
-    /// The number of partitions whose committed offset [is beyond the end](PartitionLag::is_beyond_end).
+    /// The number of partitions whose committed offset [is beyond the
+    /// end](PartitionLag::is_beyond_end).
     pub partitions_beyond_end: usize,
     /// The sum of [`PartitionLag::deleted_unread`].
     pub deleted_unread: i64,
@@ -115,7 +133,8 @@ impl<'a> FromIterator<&'a PartitionLag> for LagSummary {
     fn from_iter<I: IntoIterator<Item = &'a PartitionLag>>(partitions: I) -> Self {
         let mut summary = Self::default();
         for partition in partitions.into_iter().filter(|partition| !partition.is_topic_unassigned) {
-            summary.deleted_unread = summary.deleted_unread.saturating_add(partition.deleted_unread());
+            summary.deleted_unread =
+                summary.deleted_unread.saturating_add(partition.deleted_unread());
             match partition.lag() {
                 Some(lag) => summary.total = Some(summary.total.unwrap_or(0).saturating_add(lag)),
                 None if partition.is_beyond_end() => summary.partitions_beyond_end += 1,
@@ -132,7 +151,8 @@ impl GroupLag {
         self.partitions.values().collect()
     }
 
-    /// Returns [`LagSummary::total`]. Also check [`is_total_partial`](Self::is_total_partial) before you call a group healthy.
+    /// Returns [`LagSummary::total`]. Also check [`is_total_partial`](Self::is_total_partial)
+    /// before you call a group healthy.
     pub fn total(&self) -> Option<i64> {
         self.summary().total
     }
@@ -160,9 +180,11 @@ impl GroupLag {
         let topics: BTreeSet<_> =
             self.partitions.keys().map(|partition| Arc::clone(&partition.topic)).collect();
         for topic in topics {
-            let all = TopicPartition::new(Arc::clone(&topic), 0)..=TopicPartition::new(topic, i32::MAX);
+            let all =
+                TopicPartition::new(Arc::clone(&topic), 0)..=TopicPartition::new(topic, i32::MAX);
             for (partition, log) in logs.range(all) {
-                // A group that has stopped early has neither a commit nor an assignment in some partitions. Their records are unread, too.
+                // A group that has stopped early has neither a commit nor an assignment in some
+                // partitions. Their records are unread, too.
                 if log.end > 0 || self.partitions.contains_key(partition) {
                     let lag = self.partitions.entry(partition.clone()).or_default();
                     (lag.start, lag.end) = (log.start, Some(log.end));
@@ -180,10 +202,9 @@ impl GroupLag {
 
 /// Returns the topics that the members have or will get. `None` if that is unknown.
 fn assigned_topics(group: &GroupDescription) -> Option<BTreeSet<&str>> {
-    let partitions = group
-        .members
-        .iter()
-        .flat_map(|member| member.assignment.iter().chain(member.target_assignment.iter().flatten()));
+    let partitions = group.members.iter().flat_map(|member| {
+        member.assignment.iter().chain(member.target_assignment.iter().flatten())
+    });
     let topics: BTreeSet<&str> = partitions.map(|partition| &*partition.topic).collect();
     let is_assigned = matches!(group.state, GroupState::Stable | GroupState::Reconciling);
     (is_assigned && !topics.is_empty()).then_some(topics)
@@ -195,10 +216,12 @@ struct LogRange {
 }
 
 impl Admin {
-    /// Returns the members, offsets and lag of consumer groups and share groups. Groups of other types have the error GROUP_ID_NOT_FOUND.
+    /// Returns the members, offsets and lag of consumer groups and share groups. Groups of other
+    /// types have the error GROUP_ID_NOT_FOUND.
     ///
-    /// The groups share several rounds of requests. The timeout applies to each round, but end offsets get at most 15 s, so that a dead
-    /// leader does not hide the lag of the other partitions for long.
+    /// The groups share several rounds of requests. The timeout applies to each round, but end
+    /// offsets get at most 15 s, so that a dead leader does not hide the lag of the other
+    /// partitions for long.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
@@ -216,13 +239,18 @@ impl Admin {
 
     fn lag_request(&self, groups: Vec<String>) -> AdminRequest<LagReport> {
         AdminRequest::new(self, async move |call: Call| {
-            let described = call.admin.describe_group_progress(groups).timeout(call.timeout()).await?;
+            let described =
+                call.admin.describe_group_progress(groups).timeout(call.timeout()).await?;
             let groups = described.map(GroupLag::without_ends);
-            let wanted = groups.iter().flat_map(|(_, group)| group).flat_map(|group| group.partitions.keys());
+            let wanted = groups
+                .iter()
+                .flat_map(|(_, group)| group)
+                .flat_map(|group| group.partitions.keys());
             let wanted: BTreeSet<_> = wanted.cloned().collect();
             let mut end_errors = Vec::new();
-            // Members and committed offsets are worth showing even if the end offsets are unavailable. The end offsets are read after the
-            // commits. Otherwise a new commit could seem to be beyond an old end.
+            // Members and committed offsets are worth showing even if the end offsets are
+            // unavailable. The end offsets are read after the commits. Otherwise a new commit could
+            // seem to be beyond an old end.
             let ends = log_ranges(&call, &wanted, &mut end_errors).await;
             let ends = ends.map_err(|error| end_errors.push(error)).unwrap_or_default();
             Ok(LagReport { groups: groups.map(|group| group.with_ends(&ends)), end_errors })
@@ -230,8 +258,8 @@ impl Admin {
     }
 }
 
-/// Returns the starts and ends of all partitions of the topics in `wanted`. Leaves out those without a leader, which would delay all others until the
-/// timeout.
+/// Returns the starts and ends of all partitions of the topics in `wanted`. Leaves out those
+/// without a leader, which would delay all others until the timeout.
 async fn log_ranges(
     call: &Call,
     wanted: &BTreeSet<TopicPartition>,
@@ -247,13 +275,17 @@ async fn log_ranges(
                 available.push(partition);
             } else if wanted.contains(&partition) {
                 let text = format!("{partition} has no leader, so its lag is unknown");
-                errors.push(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
+                errors
+                    .push(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
             }
         }
     }
     let list = |spec| {
         let partitions = available.iter().map(|partition| (partition.clone(), spec));
-        call.admin.list_offsets(partitions).timeout(call.timeout().min(END_OFFSET_TIMEOUT)).into_future()
+        call.admin
+            .list_offsets(partitions)
+            .timeout(call.timeout().min(END_OFFSET_TIMEOUT))
+            .into_future()
     };
     let (starts, ends) = tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest))?;
     let mut logs = BTreeMap::new();
@@ -271,7 +303,8 @@ mod tests {
 
     #[test]
     fn lag_counts_only_records_that_exist() {
-        // Committed offset, start, end and lag of a share group; then lag, deleted records, and whether the sum is partial.
+        // Committed offset, start, end and lag of a share group; then lag, deleted records, and
+        // whether the sum is partial.
         for (committed, start, end, share_lag, expected) in [
             (Some(5), Some(0), Some(9), None, (Some(4), 0, false)),
             (Some(100), Some(100), Some(100), None, (Some(0), 0, false)),

@@ -25,7 +25,8 @@ pub struct GroupProgress {
 pub struct PartitionProgress {
     /// The committed offset, or the start offset of a share group.
     pub offset: i64,
-    /// The unfinished records of a share group. It may have finished records after its start offset.
+    /// The unfinished records of a share group. It may have finished records after its start
+    /// offset.
     pub share_lag: Option<i64>,
 }
 
@@ -37,8 +38,8 @@ impl GroupDescription {
 }
 
 impl Admin {
-    /// Returns the members and offsets of groups that may be consumer groups or share groups. Groups of other types have the error
-    /// GROUP_ID_NOT_FOUND.
+    /// Returns the members and offsets of groups that may be consumer groups or share groups.
+    /// Groups of other types have the error GROUP_ID_NOT_FOUND.
     ///
     /// Share groups need a second round of requests. The timeout applies to each round.
     pub fn describe_group_progress<T: AsRef<str>>(
@@ -51,12 +52,15 @@ impl Admin {
             let described = admin.describe_groups(&groups).timeout(timeout).into_future();
             let offsets = admin.list_group_offsets(&groups).timeout(timeout).into_future();
             let both = tokio::try_join!(described, offsets)?;
-            let mut all =
-                combine(both, |committed| PartitionProgress { offset: committed.offset, share_lag: None });
+            let mut all = combine(both, |committed| PartitionProgress {
+                offset: committed.offset,
+                share_lag: None,
+            });
             let others = not_found(&all);
             if !others.is_empty() {
                 let described = admin.describe_share_groups(&others).timeout(timeout).into_future();
-                let offsets = admin.list_share_group_offsets(&others).timeout(timeout).into_future();
+                let offsets =
+                    admin.list_share_group_offsets(&others).timeout(timeout).into_future();
                 let both = tokio::try_join!(described, offsets)?;
                 let mut shared = combine(both, |start| PartitionProgress {
                     offset: start.start_offset,
@@ -78,8 +82,8 @@ fn combine<O>(
     (described, offsets): (PerItem<String, GroupDescription>, OffsetsByGroup<O>),
     convert: fn(O) -> PartitionProgress,
 ) -> BTreeMap<String, Result<GroupProgress>> {
-    let offsets =
-        offsets.map(|offsets| offsets.into_iter().map(|(at, offset)| (at, convert(offset))).collect());
+    let offsets = offsets
+        .map(|offsets| offsets.into_iter().map(|(at, offset)| (at, convert(offset))).collect());
     let both = described.into_iter().zip(offsets);
     both.map(|((id, described), (_, offsets))| {
         (id, described.map(|description| GroupProgress { description, offsets }))
@@ -89,5 +93,8 @@ fn combine<O>(
 
 fn not_found(groups: &BTreeMap<String, Result<GroupProgress>>) -> Vec<String> {
     let codes = groups.iter().filter_map(|(id, result)| Some((id, result.as_ref().err()?.code()?)));
-    codes.filter(|(_, code)| *code == ErrorCode::GROUP_ID_NOT_FOUND).map(|(id, _)| id.clone()).collect()
+    codes
+        .filter(|(_, code)| *code == ErrorCode::GROUP_ID_NOT_FOUND)
+        .map(|(id, _)| id.clone())
+        .collect()
 }

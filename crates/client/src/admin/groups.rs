@@ -102,7 +102,8 @@ pub struct GroupListing {
     pub group_id: String,
     /// Its protocol.
     pub group_type: GroupType,
-    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
+    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored
+    /// offsets.
     pub protocol_type: String,
     /// Its state. With brokers before Kafka 2.6, it is `Unknown` with an empty name.
     pub state: GroupState,
@@ -116,7 +117,8 @@ pub struct GroupDescription {
     pub group_id: String,
     /// Its protocol.
     pub group_type: GroupType,
-    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored offsets.
+    /// The kind of its members, such as `consumer` or `connect`. Empty if the group has only stored
+    /// offsets.
     pub protocol_type: String,
     /// Its state.
     pub state: GroupState,
@@ -149,9 +151,11 @@ pub struct MemberDescription {
 }
 
 impl Admin {
-    /// Returns the groups that each broker coordinates. The result has an entry for each broker, so a dead broker fails only its own entry.
+    /// Returns the groups that each broker coordinates. The result has an entry for each broker, so
+    /// a dead broker fails only its own entry.
     ///
-    /// Each group is listed once. While its coordinator moves, two brokers report it, and it is listed under the broker with the lower id.
+    /// Each group is listed once. While its coordinator moves, two brokers report it, and it is
+    /// listed under the broker with the lower id.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin) -> milena::Result<()> {
@@ -174,7 +178,8 @@ impl Admin {
         })
     }
 
-    /// Returns classic and KIP-848 groups with their members. A group that does not exist has the error GROUP_ID_NOT_FOUND.
+    /// Returns classic and KIP-848 groups with their members. A group that does not exist has the
+    /// error GROUP_ID_NOT_FOUND.
     pub fn describe_groups<T: AsRef<str>>(
         &self,
         groups: impl IntoIterator<Item = T>,
@@ -183,7 +188,8 @@ impl Admin {
         AdminRequest::new(self, async move |call: Call| describe(&call, groups).await)
     }
 
-    /// Removes static members by their group.instance.id, so that the group does not wait for their session timeout.
+    /// Removes static members by their group.instance.id, so that the group does not wait for their
+    /// session timeout.
     pub fn remove_members_from_group<T: AsRef<str>>(
         &self,
         group: &str,
@@ -195,8 +201,8 @@ impl Admin {
         ))
     }
 
-    /// Removes all members of a group. The keys of the result are instance ids for static members, and member ids for all others. A running
-    /// member joins again.
+    /// Removes all members of a group. The keys of the result are instance ids for static members,
+    /// and member ids for all others. A running member joins again.
     pub fn remove_all_members_from_group(&self, group: &str) -> AdminRequest<PerItem<String, ()>> {
         let group = group.to_owned();
         AdminRequest::new(self, async move |call: Call| {
@@ -208,9 +214,11 @@ impl Admin {
         })
     }
 
-    /// Deletes groups of any type with their offsets. A group with members has the error NON_EMPTY_GROUP.
+    /// Deletes groups of any type with their offsets. A group with members has the error
+    /// NON_EMPTY_GROUP.
     ///
-    /// After a lost response the request is repeated, so GROUP_ID_NOT_FOUND can mean that this call has deleted the group.
+    /// After a lost response the request is repeated, so GROUP_ID_NOT_FOUND can mean that this call
+    /// has deleted the group.
     pub fn delete_groups<T: AsRef<str>>(
         &self,
         groups: impl IntoIterator<Item = T>,
@@ -226,9 +234,11 @@ impl Admin {
         self.request_items(calls::list_group_offsets(names(groups)))
     }
 
-    /// Commits offsets, as `i64` or [`OffsetAndMetadata`], for a group without members. Creates the group if it does not exist.
+    /// Commits offsets, as `i64` or [`OffsetAndMetadata`], for a group without members. Creates the
+    /// group if it does not exist.
     ///
-    /// More than 1,000 partitions need several requests. After an error, some of them may have been written.
+    /// More than 1,000 partitions need several requests. After an error, some of them may have been
+    /// written.
     pub fn alter_group_offsets<O: Into<OffsetAndMetadata>>(
         &self,
         group: &str,
@@ -236,20 +246,26 @@ impl Admin {
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let offsets: Vec<_> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
-        let writes =
-            offsets.chunks(WRITTEN_PARTITIONS_MAX).map(|chunk| calls::alter_group_offsets(group, chunk));
-        self.write_offsets(writes.collect(), offsets.into_iter().map(|(partition, _)| partition).collect())
+        let writes = offsets
+            .chunks(WRITTEN_PARTITIONS_MAX)
+            .map(|chunk| calls::alter_group_offsets(group, chunk));
+        self.write_offsets(
+            writes.collect(),
+            offsets.into_iter().map(|(partition, _)| partition).collect(),
+        )
     }
 
-    /// Deletes committed offsets of a group. A partition of a topic that the group still reads has the error GROUP_SUBSCRIBED_TO_TOPIC.
+    /// Deletes committed offsets of a group. A partition of a topic that the group still reads has
+    /// the error GROUP_SUBSCRIBED_TO_TOPIC.
     pub fn delete_group_offsets(
         &self,
         group: &str,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let partitions: Vec<_> = partitions.into_iter().collect();
-        let writes =
-            partitions.chunks(WRITTEN_PARTITIONS_MAX).map(|chunk| calls::delete_group_offsets(group, chunk));
+        let writes = partitions
+            .chunks(WRITTEN_PARTITIONS_MAX)
+            .map(|chunk| calls::delete_group_offsets(group, chunk));
         self.write_offsets(writes.collect(), partitions)
     }
 
@@ -275,15 +291,17 @@ impl Admin {
 
 async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, GroupDescription>> {
     let mut described = call.send_items(calls::describe_groups(groups)).await?;
-    // Each type has its own request. Both miss a group that changes its type between them, which happens when its first KIP-848 member
-    // joins.
+    // Each type has its own request. Both miss a group that changes its type between them, which
+    // happens when its first KIP-848 member joins.
     let is_missed = |result: &Result<_>| {
         result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND))
     };
     let missed: Vec<_> = described.0.iter_mut().filter(|(_, result)| is_missed(result)).collect();
     if !missed.is_empty() {
         let ids = missed.iter().map(|(id, _)| id.clone()).collect();
-        for (first, second) in missed.into_iter().zip(call.send_items(calls::describe_groups(ids)).await?) {
+        for (first, second) in
+            missed.into_iter().zip(call.send_items(calls::describe_groups(ids)).await?)
+        {
             *first = second;
         }
     }
@@ -293,10 +311,16 @@ async fn describe(call: &Call, groups: Vec<String>) -> Result<PerItem<String, Gr
     }))
 }
 
-/// Builds the call that removes members. The flag beside each id is true for an instance id, and false for a member id.
-fn remove_members(group: String, ids: impl IntoIterator<Item = (String, bool)>) -> ItemCall<String, ()> {
+/// Builds the call that removes members. The flag beside each id is true for an instance id, and
+/// false for a member id.
+fn remove_members(
+    group: String,
+    ids: impl IntoIterator<Item = (String, bool)>,
+) -> ItemCall<String, ()> {
     ItemCall::with_inputs(
-        ItemRoute::to(Target::group_coordinator(&group), |id| Subject::Other(format!("member `{id}`"))),
+        ItemRoute::to(Target::group_coordinator(&group), |id| {
+            Subject::Other(format!("member `{id}`"))
+        }),
         ids,
         move |ids, _| {
             let members = ids.into_iter().map(|(id, is_static)| {
@@ -308,13 +332,20 @@ fn remove_members(group: String, ids: impl IntoIterator<Item = (String, bool)>) 
                     reason: Some("removed by an admin client".to_owned()),
                 }
             });
-            LeaveGroupRequest { group_id: group.clone(), members: members.collect(), ..Default::default() }
+            LeaveGroupRequest {
+                group_id: group.clone(),
+                members: members.collect(),
+                ..Default::default()
+            }
         },
         |_, response| {
             ItemError::check(response.error_code, None)?;
             let members = response.members.into_iter();
             Ok(members.map(|left| {
-                (left.group_instance_id.unwrap_or(left.member_id), ItemError::check(left.error_code, None))
+                (
+                    left.group_instance_id.unwrap_or(left.member_id),
+                    ItemError::check(left.error_code, None),
+                )
             }))
         },
     )

@@ -8,8 +8,8 @@ use milena_core::cluster::{NodeId, TopicPartition};
 use milena_core::requests::{by_topic, of_topic};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest, DescribableLogDirTopic,
-    DescribeLogDirsRequest, DescribeLogDirsResponse,
+    AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
 };
 
 use super::client::Admin;
@@ -76,7 +76,8 @@ impl fmt::Display for TopicPartitionReplica {
 }
 
 impl Admin {
-    /// Returns the log directories of brokers. A dead broker has an error, and the others still have their results.
+    /// Returns the log directories of brokers. A dead broker has an error, and the others still
+    /// have their results.
     pub fn describe_log_dirs(
         &self,
         brokers: impl IntoIterator<Item = NodeId>,
@@ -89,7 +90,8 @@ impl Admin {
         ))
     }
 
-    /// Returns the logs of replicas by the path of their directory: one, two during a move, or none if the broker has no such replica.
+    /// Returns the logs of replicas by the path of their directory: one, two during a move, or none
+    /// if the broker has no such replica.
     pub fn describe_replica_log_dirs(
         &self,
         replicas: impl IntoIterator<Item = TopicPartitionReplica>,
@@ -99,9 +101,12 @@ impl Admin {
             replicas,
             |replicas, _| {
                 let topics = by_topic(
-                    replicas.iter().map(|replica| (&replica.partition, replica.partition.partition)),
+                    replicas
+                        .iter()
+                        .map(|replica| (&replica.partition, replica.partition.partition)),
                 );
-                let topics = topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions });
+                let topics =
+                    topics.map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions });
                 DescribeLogDirsRequest { topics: Some(topics.collect()) }
             },
             |replicas, response| {
@@ -145,7 +150,8 @@ impl Admin {
                         (one.partition_index, ItemError::check(one.error_code, None))
                     })
                 });
-                Ok(results.map(move |(at, result)| (TopicPartitionReplica::new(at, broker), result)))
+                Ok(results
+                    .map(move |(at, result)| (TopicPartitionReplica::new(at, broker), result)))
             },
         ))
     }

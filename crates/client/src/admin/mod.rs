@@ -1,7 +1,7 @@
 //! The arguments and results of the calls of an [`Admin`](crate::Admin) client.
 //!
-//! Each call returns an [`AdminRequest`], which is sent when it is awaited. A call with many items results in a [`PerItem`], because each
-//! item can fail alone.
+//! Each call returns an [`AdminRequest`], which is sent when it is awaited. A call with many items
+//! results in a [`PerItem`], because each item can fail alone.
 //!
 //! | subject | start with |
 //! |---|---|
@@ -51,14 +51,17 @@ pub use replicas::{ElectionType, PartitionReassignment};
 use request::Call;
 pub use request::{
     AdminFuture, AdminRequest, AlterOptions, CreateTopicsOptions, DescribeClusterOptions,
-    DescribeConfigsOptions, DescribeProducersOptions, ListOffsetsOptions, PerItem, ReassignmentOptions,
+    DescribeConfigsOptions, DescribeProducersOptions, ListOffsetsOptions, PerItem,
+    ReassignmentOptions,
 };
 pub use share_groups::SharePartitionOffset;
 pub use streams_groups::{
     StreamsAssignment, StreamsGroupDescription, StreamsMemberDescription, SubtopologyDescription,
 };
 pub use topics::{CreatedTopic, NewPartitions, NewTopic, PartitionDescription, TopicDescription};
-pub use transactions::{ProducerDescription, TransactionDescription, TransactionFilter, TransactionListing};
+pub use transactions::{
+    ProducerDescription, TransactionDescription, TransactionFilter, TransactionListing,
+};
 pub use users::{ScramAlteration, ScramCredentialInfo, ScramMechanism};
 
 fn names<T: AsRef<str>>(topics: impl IntoIterator<Item = T>) -> Vec<String> {

@@ -19,9 +19,11 @@ pub enum ResetTarget {
     Latest,
     /// This offset.
     Offset(i64),
-    /// The first record with this timestamp or a later one, or else the end. In milliseconds since the Unix epoch.
+    /// The first record with this timestamp or a later one, or else the end. In milliseconds since
+    /// the Unix epoch.
     Timestamp(i64),
-    /// The committed offset plus this number. The plan leaves out partitions without a committed offset.
+    /// The committed offset plus this number. The plan leaves out partitions without a committed
+    /// offset.
     Shift(i64),
 }
 
@@ -31,7 +33,8 @@ pub enum ResetTarget {
 pub struct OffsetResetPlan {
     /// The name of the group.
     pub group_id: String,
-    /// Whether it is a share group. False for a group that does not exist. Set it to `true` to create a share group.
+    /// Whether it is a share group. False for a group that does not exist. Set it to `true` to
+    /// create a share group.
     pub is_share_group: bool,
     /// The new offsets, sorted by partition.
     pub changes: Vec<OffsetChange>,
@@ -50,7 +53,8 @@ pub struct OffsetChange {
 }
 
 impl OffsetResetPlan {
-    /// Writes the new offsets, and returns the results in the order of `changes`. Brokers refuse this while the group has members.
+    /// Writes the new offsets, and returns the results in the order of `changes`. Brokers refuse
+    /// this while the group has members.
     pub fn apply(&self, admin: &Admin) -> AdminRequest<PerItem<TopicPartition, ()>> {
         let offsets = self.changes.iter().map(|change| (change.partition.clone(), change.new));
         match self.is_share_group {
@@ -61,7 +65,8 @@ impl OffsetResetPlan {
 }
 
 impl Admin {
-    /// Computes new offsets for a consumer group or a share group, and changes nothing. A group that does not exist has no old offsets.
+    /// Computes new offsets for a consumer group or a share group, and changes nothing. A group
+    /// that does not exist has no old offsets.
     ///
     /// The error of one partition fails the call. The timeout applies to each round of requests.
     ///
@@ -99,7 +104,9 @@ async fn plan(
     let described = call.admin.describe_group_progress([&group_id]).timeout(call.timeout()).await?;
     let (is_share_group, committed) = match described.one() {
         Ok(group) => (group.description.is_share_group(), group.offsets?),
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => (false, BTreeMap::new()),
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => {
+            (false, BTreeMap::new())
+        }
         Err(error) => return Err(error),
     };
     if let ResetTarget::Shift(_) = target {
@@ -117,7 +124,8 @@ async fn plan(
     let ends = list(OffsetSpec::Latest).await?.all()?;
     let mut changes = Vec::new();
     for (index, partition) in partitions.into_iter().enumerate() {
-        let Some((start, end)) = starts[index].zip(ends[index]).filter(|(start, end)| start <= end) else {
+        let Some((start, end)) = starts[index].zip(ends[index]).filter(|(start, end)| start <= end)
+        else {
             let text = format!("the leader of {partition} returned no valid offsets");
             return Err(Error::new(ErrorKind::Unreachable, text).at(&partition).retriable(true));
         };

@@ -37,7 +37,8 @@ impl OffsetSpec {
             Self::EarliestLocal => -4,
             Self::LatestTiered => -5,
             Self::EarliestPendingUpload => -6,
-            // Negative numbers have a special meaning in the request. No record has a negative timestamp.
+            // Negative numbers have a special meaning in the request. No record has a negative
+            // timestamp.
             Self::AtTimestamp(millis) if millis < 0 => 0,
             Self::AtTimestamp(millis) => millis,
         }
@@ -50,19 +51,23 @@ impl Admin {
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> AdminRequest<PerItem<TopicPartition, Option<i64>>, ListOffsetsOptions> {
-        self.list_offsets_with_timestamps(partitions).and_then(|all| Ok(all.map(|found| Some(found?.offset))))
+        self.list_offsets_with_timestamps(partitions)
+            .and_then(|all| Ok(all.map(|found| Some(found?.offset))))
     }
 
-    /// Like [`list_offsets`](Self::list_offsets), with the timestamp and the leader epoch of each record.
+    /// Like [`list_offsets`](Self::list_offsets), with the timestamp and the leader epoch of each
+    /// record.
     pub fn list_offsets_with_timestamps(
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, OffsetSpec)>,
     ) -> AdminRequest<PerItem<TopicPartition, Option<OffsetAndTimestamp>>, ListOffsetsOptions> {
-        let timestamps = partitions.into_iter().map(|(partition, spec)| (partition, spec.to_wire()));
+        let timestamps =
+            partitions.into_iter().map(|(partition, spec)| (partition, spec.to_wire()));
         self.request_items(calls::list_offsets(timestamps.collect()))
     }
 
-    /// Deletes the records before an offset, and returns the new log start offset. The offset -1 means the high watermark.
+    /// Deletes the records before an offset, and returns the new log start offset. The offset -1
+    /// means the high watermark.
     pub fn delete_records(
         &self,
         offsets: impl IntoIterator<Item = (TopicPartition, i64)>,
@@ -74,8 +79,8 @@ impl Admin {
                 let entries = offsets.iter().map(|(at, offset)| {
                     (at, DeleteRecordsPartition { partition_index: at.partition, offset: *offset })
                 });
-                let topics =
-                    by_topic(entries).map(|(name, partitions)| DeleteRecordsTopic { name, partitions });
+                let topics = by_topic(entries)
+                    .map(|(name, partitions)| DeleteRecordsTopic { name, partitions });
                 DeleteRecordsRequest { topics: topics.collect(), timeout_ms: options.timeout_ms }
             },
             |_, response| {

@@ -124,7 +124,11 @@ impl Admin {
     }
 
     /// Removes a voter (KIP-853). Needs kraft.version 1.
-    pub fn remove_raft_voter(&self, voter_id: NodeId, voter_directory_id: Uuid) -> AdminRequest<()> {
+    pub fn remove_raft_voter(
+        &self,
+        voter_id: NodeId,
+        voter_directory_id: Uuid,
+    ) -> AdminRequest<()> {
         AdminRequest::new(self, async move |call: Call| {
             let request = RemoveRaftVoterRequest { cluster_id: None, voter_id, voter_directory_id };
             let response = call.ask_controller(request, |response| response.error_code).await?;
@@ -136,7 +140,9 @@ impl Admin {
     pub fn unregister_controller(&self, controller_id: NodeId) -> AdminRequest<()> {
         AdminRequest::new(self, async move |call: Call| {
             let response = call
-                .ask_controller(UnregisterControllerRequest { controller_id }, |response| response.error_code)
+                .ask_controller(UnregisterControllerRequest { controller_id }, |response| {
+                    response.error_code
+                })
                 .await?;
             Error::check_response(response.error_code, response.error_message)
         })
@@ -144,14 +150,18 @@ impl Admin {
 }
 
 fn replica(state: &ReplicaState, nodes: &[Node]) -> QuorumReplica {
-    let listeners =
-        nodes.iter().filter(|node| node.node_id == state.replica_id).flat_map(|node| &node.listeners);
+    let listeners = nodes
+        .iter()
+        .filter(|node| node.node_id == state.replica_id)
+        .flat_map(|node| &node.listeners);
     QuorumReplica {
         id: state.replica_id,
         directory_id: state.replica_directory_id,
         log_end_offset: known(state.log_end_offset),
         last_fetch_timestamp: known(state.last_fetch_timestamp),
         last_caught_up_timestamp: known(state.last_caught_up_timestamp),
-        endpoints: listeners.map(|at| RaftVoterEndpoint::new(&at.name, &at.host, at.port)).collect(),
+        endpoints: listeners
+            .map(|at| RaftVoterEndpoint::new(&at.name, &at.host, at.port))
+            .collect(),
     }
 }

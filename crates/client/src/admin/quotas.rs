@@ -19,7 +19,8 @@ const MATCH_DEFAULT: i8 = 1;
 
 /// The clients that have a quota: a user, a client id, both together, or an IP address.
 ///
-/// The name `None` selects the default quota, which applies to every user, client id or address without a quota of its own.
+/// The name `None` selects the default quota, which applies to every user, client id or address
+/// without a quota of its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QuotaEntity(BTreeMap<String, Option<String>>);
 
@@ -60,8 +61,9 @@ impl QuotaEntity {
 
 impl fmt::Display for QuotaEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts =
-            self.parts().map(|(entity_type, name)| format!("{entity_type}={}", name.unwrap_or("<default>")));
+        let parts = self
+            .parts()
+            .map(|(entity_type, name)| format!("{entity_type}={}", name.unwrap_or("<default>")));
         f.write_str(&parts.collect::<Vec<_>>().join(","))
     }
 }
@@ -79,8 +81,9 @@ impl QuotaAlteration {
         Self { entity, values: BTreeMap::new() }
     }
 
-    /// Sets a quota for each broker: `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, `controller_mutation_rate`, or
-    /// `connection_creation_rate` for an IP address.
+    /// Sets a quota for each broker: `producer_byte_rate`, `consumer_byte_rate`,
+    /// `request_percentage`, `controller_mutation_rate`, or `connection_creation_rate` for an IP
+    /// address.
     #[must_use]
     pub fn set(mut self, key: impl Into<String>, value: f64) -> Self {
         self.values.insert(key.into(), Some(value));
@@ -110,7 +113,8 @@ impl QuotaAlteration {
 }
 
 impl Admin {
-    /// Returns the quotas of all entities that contain the parts of `filter`. `QuotaEntity::new()` selects all of them.
+    /// Returns the quotas of all entities that contain the parts of `filter`. `QuotaEntity::new()`
+    /// selects all of them.
     pub fn describe_client_quotas(
         &self,
         filter: QuotaEntity,
@@ -120,12 +124,14 @@ impl Admin {
             match_type: if name.is_some() { MATCH_EXACT } else { MATCH_DEFAULT },
             r#match: name,
         });
-        let request = DescribeClientQuotasRequest { components: components.collect(), strict: false };
+        let request =
+            DescribeClientQuotasRequest { components: components.collect(), strict: false };
         AdminRequest::new(self, async move |call| {
             let response = call.ask_any(request).await?;
             Error::check_response(response.error_code, response.error_message)?;
             let entries = response.entries.into_iter().flatten().map(|entry| {
-                let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
+                let parts =
+                    entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
                 let values = entry.values.into_iter().map(|quota| (quota.key, quota.value));
                 (QuotaEntity(parts.collect()), values.collect())
             });
@@ -158,8 +164,12 @@ impl Admin {
             },
             |_, response| {
                 let results = response.entries.into_iter().map(|entry| {
-                    let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
-                    (QuotaEntity(parts.collect()), ItemError::check(entry.error_code, entry.error_message))
+                    let parts =
+                        entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
+                    (
+                        QuotaEntity(parts.collect()),
+                        ItemError::check(entry.error_code, entry.error_message),
+                    )
                 });
                 Ok(results)
             },

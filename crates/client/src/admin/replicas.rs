@@ -76,15 +76,20 @@ impl Admin {
             Error::check_response(response.error_code, None)?;
             let view = call.admin.0.handle.metadata().view();
             let results = elections(response).into_iter().map(|(at, result)| {
-                (at.clone(), result.map_err(|error| Subject::Partition(at).error(error, &view.cluster)))
+                (
+                    at.clone(),
+                    result.map_err(|error| Subject::Partition(at).error(error, &view.cluster)),
+                )
             });
             Ok(PerItem(results.collect()))
         })
     }
 
-    /// Starts to move partitions to these brokers, the preferred leader first. `None` cancels a reassignment.
+    /// Starts to move partitions to these brokers, the preferred leader first. `None` cancels a
+    /// reassignment.
     ///
-    /// The call does not wait for the data to be copied: see [`list_partition_reassignments`](Self::list_partition_reassignments).
+    /// The call does not wait for the data to be copied: see
+    /// [`list_partition_reassignments`](Self::list_partition_reassignments).
     pub fn alter_partition_reassignments(
         &self,
         targets: impl IntoIterator<Item = (TopicPartition, Option<Vec<NodeId>>)>,
@@ -94,7 +99,13 @@ impl Admin {
             targets,
             |targets, options| {
                 let entries = targets.iter().map(|(at, replicas)| {
-                    (at, ReassignablePartition { partition_index: at.partition, replicas: replicas.clone() })
+                    (
+                        at,
+                        ReassignablePartition {
+                            partition_index: at.partition,
+                            replicas: replicas.clone(),
+                        },
+                    )
                 });
                 let topics = by_topic(entries)
                     .map(|(name, partitions)| ReassignableTopic { name, partitions })
@@ -122,7 +133,8 @@ impl Admin {
         &self,
     ) -> AdminRequest<BTreeMap<TopicPartition, PartitionReassignment>> {
         AdminRequest::new(self, async move |call: Call| {
-            let request = ListPartitionReassignmentsRequest { timeout_ms: call.timeout_ms(), topics: None };
+            let request =
+                ListPartitionReassignmentsRequest { timeout_ms: call.timeout_ms(), topics: None };
             let response = call.ask_controller(request, |response| response.error_code).await?;
             Error::check_response(response.error_code, response.error_message)?;
             let moving = response.topics.into_iter().flat_map(|topic| {

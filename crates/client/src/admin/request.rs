@@ -6,7 +6,9 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-use milena_core::admin::{CallOptions, ItemCall, RetryPolicy, Target, Versioned, in_order, metadata_request};
+use milena_core::admin::{
+    CallOptions, ItemCall, RetryPolicy, Target, Versioned, in_order, metadata_request,
+};
 use milena_core::cluster::NodeId;
 use milena_core::consumer::IsolationLevel;
 use milena_core::time::Instant;
@@ -19,8 +21,8 @@ use crate::error::{Error, Result};
 /// The future of an [`AdminRequest`].
 pub type AdminFuture<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 
-/// A request of an [`Admin`] client. Set its options first; awaiting it sends the request. `O` decides which options it has,
-/// so that `validate_only` is never ignored.
+/// A request of an [`Admin`] client. Set its options first; awaiting it sends the request. `O`
+/// decides which options it has, so that `validate_only` is never ignored.
 ///
 /// If the future is dropped before it completes, the cluster may or may not have made the change.
 ///
@@ -90,24 +92,31 @@ impl Call {
     /// Returns the ids of the live brokers, sorted.
     pub(super) async fn brokers(&self) -> Result<Vec<NodeId>> {
         let metadata = self.metadata(Some(Vec::new())).await?;
-        Ok(BTreeSet::from_iter(metadata.brokers.iter().map(|broker| broker.node_id)).into_iter().collect())
+        Ok(BTreeSet::from_iter(metadata.brokers.iter().map(|broker| broker.node_id))
+            .into_iter()
+            .collect())
     }
 
-    /// Starts a call immediately, and returns the future of its results. Its items may belong to different brokers.
+    /// Starts a call immediately, and returns the future of its results. Its items may belong to
+    /// different brokers.
     pub(super) fn send_items<K: Clone + Ord + fmt::Display, V: 'static>(
         &self,
         items: ItemCall<K, V>,
     ) -> impl Future<Output = Result<PerItem<K, V>>> + use<K, V> {
         let options = CallOptions { timeout_ms: self.timeout_ms(), ..self.options };
-        let results = self.admin.0.handle.submit_items(items, options, self.started_at, self.deadline);
+        let results =
+            self.admin.0.handle.submit_items(items, options, self.started_at, self.deadline);
         async move { results.await.map(PerItem) }
     }
 
-    /// The timeout for the broker in the request. It must not be longer than the client waits for the response: otherwise the
-    /// client would repeat a request that the broker is still executing, and get an error such as TOPIC_ALREADY_EXISTS.
+    /// The timeout for the broker in the request. It must not be longer than the client waits for
+    /// the response: otherwise the client would repeat a request that the broker is still
+    /// executing, and get an error such as TOPIC_ALREADY_EXISTS.
     pub(super) fn timeout_ms(&self) -> i32 {
-        i32::try_from((self.deadline - self.started_at).min(self.admin.0.request_timeout).as_millis())
-            .unwrap_or(i32::MAX)
+        i32::try_from(
+            (self.deadline - self.started_at).min(self.admin.0.request_timeout).as_millis(),
+        )
+        .unwrap_or(i32::MAX)
     }
 }
 
@@ -191,8 +200,8 @@ impl<T, O> fmt::Debug for AdminRequest<T, O> {
 }
 
 impl<T, O> AdminRequest<T, O> {
-    /// Whether topics that exceed controller_mutation_rate are requested again after the broker's pause. This is the default.
-    /// Otherwise they fail with THROTTLING_QUOTA_EXCEEDED.
+    /// Whether topics that exceed controller_mutation_rate are requested again after the broker's
+    /// pause. This is the default. Otherwise they fail with THROTTLING_QUOTA_EXCEEDED.
     pub fn retry_on_quota_violation(mut self, retries: bool) -> Self {
         self.options.fails_on_quota_violation = !retries;
         self
@@ -204,14 +213,15 @@ impl<T, O> AdminRequest<T, O> {
 pub struct CreateTopicsOptions;
 
 impl<T> AdminRequest<T, CreateTopicsOptions> {
-    /// Whether the controller only checks the request. The topic ids in its response will differ from the ids that the topics get when they
-    /// are really created.
+    /// Whether the controller only checks the request. The topic ids in its response will differ
+    /// from the ids that the topics get when they are really created.
     pub fn validate_only(mut self, validate_only: bool) -> Self {
         self.options.validate_only = validate_only;
         self
     }
 
-    /// Waits until all brokers that can be reached know the topics and their leaders. Any client can use the topics then.
+    /// Waits until all brokers that can be reached know the topics and their leaders. Any client
+    /// can use the topics then.
     pub fn wait_for_leaders(mut self) -> Self {
         self.options.waits_for_leaders = true;
         self
@@ -297,13 +307,17 @@ pub struct PerItem<K, T>(pub(super) Vec<(K, Result<T>)>);
 
 impl<K: Ord + fmt::Display, T> PerItem<K, T> {
     /// Sorts the results of a broker's response into the order of the request.
-    pub(super) fn in_order(asked: Vec<K>, answered: impl IntoIterator<Item = (K, Result<T>)>) -> Self {
+    pub(super) fn in_order(
+        asked: Vec<K>,
+        answered: impl IntoIterator<Item = (K, Result<T>)>,
+    ) -> Self {
         Self(in_order(asked, answered))
     }
 }
 
 impl<K, T> PerItem<K, T> {
-    /// Pairs results with items by position, for a response that keeps the order of the request and does not name the items.
+    /// Pairs results with items by position, for a response that keeps the order of the request and
+    /// does not name the items.
     pub(super) fn by_position(
         asked: Vec<K>,
         results: impl ExactSizeIterator<Item = Result<T>>,
@@ -367,7 +381,10 @@ mod tests {
         let per_item = PerItem::in_order(vec!["a", "b"], [("b", Ok(2)), ("a", Ok(1))]);
         assert_eq!(per_item.all()?, [1, 2]);
         let incomplete = PerItem::in_order(vec!["a", "b"], [("b", Ok(2))]);
-        assert_eq!(incomplete.all().expect_err("lacks one").to_string(), "the broker's response lacks a");
+        assert_eq!(
+            incomplete.all().expect_err("lacks one").to_string(),
+            "the broker's response lacks a"
+        );
         Ok(())
     }
 }

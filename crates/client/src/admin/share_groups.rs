@@ -10,7 +10,8 @@ use milena_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition as AlteredPartition,
     AlterShareGroupOffsetsRequestTopic as AlteredTopic, DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsRequestTopic, DescribeShareGroupOffsetsRequest,
-    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup, ShareGroupDescribeRequest,
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponseGroup,
+    ShareGroupDescribeRequest,
 };
 
 use super::client::Admin;
@@ -41,7 +42,10 @@ impl Admin {
             names(groups),
             |group_ids, _| ShareGroupDescribeRequest { group_ids, ..Default::default() },
             |_, response| {
-                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), share_group(group))))
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| (group.group_id.clone(), share_group(group))))
             },
         ))
     }
@@ -55,13 +59,16 @@ impl Admin {
             ItemRoute::group_coordinators(),
             names(groups),
             |ids, _| {
-                let groups = ids
-                    .into_iter()
-                    .map(|group_id| DescribeShareGroupOffsetsRequestGroup { group_id, topics: None });
+                let groups = ids.into_iter().map(|group_id| {
+                    DescribeShareGroupOffsetsRequestGroup { group_id, topics: None }
+                });
                 DescribeShareGroupOffsetsRequest { groups: groups.collect() }
             },
             |_, response| {
-                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), offsets(group))))
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| (group.group_id.clone(), offsets(group))))
             },
         ))
     }
@@ -108,15 +115,20 @@ impl Admin {
             ItemRoute::to(Target::group_coordinator(group), Subject::Topic),
             names(topics),
             move |topics, _| {
-                let topics =
-                    topics.into_iter().map(|topic_name| DeleteShareGroupOffsetsRequestTopic { topic_name });
-                DeleteShareGroupOffsetsRequest { group_id: group_id.clone(), topics: topics.collect() }
+                let topics = topics
+                    .into_iter()
+                    .map(|topic_name| DeleteShareGroupOffsetsRequestTopic { topic_name });
+                DeleteShareGroupOffsetsRequest {
+                    group_id: group_id.clone(),
+                    topics: topics.collect(),
+                }
             },
             |_, response| {
                 ItemError::check(response.error_code, response.error_message)?;
                 let topics = response.responses.into_iter();
-                Ok(topics
-                    .map(|topic| (topic.topic_name, ItemError::check(topic.error_code, topic.error_message))))
+                Ok(topics.map(|topic| {
+                    (topic.topic_name, ItemError::check(topic.error_code, topic.error_message))
+                }))
             },
         ))
     }
@@ -131,7 +143,9 @@ fn share_group(group: DescribedGroup) -> Result<GroupDescription, ItemError> {
             instance_id: None,
             client_id: member.client_id,
             host: member.client_host,
-            assignment: topics.flat_map(|topic| partitions_in(topic.topic_name, topic.partitions)).collect(),
+            assignment: topics
+                .flat_map(|topic| partitions_in(topic.topic_name, topic.partitions))
+                .collect(),
             target_assignment: None,
             member_epoch: Some(member.member_epoch),
         }
@@ -153,13 +167,14 @@ fn offsets(
     ItemError::check(group.error_code, group.error_message)?;
     let mut offsets = BTreeMap::new();
     for topic in group.topics {
-        for (at, one) in of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one)) {
+        for (at, one) in
+            of_topic(topic.topic_name, topic.partitions, |one| (one.partition_index, one))
+        {
             ItemError::check(one.error_code, one.error_message)?;
             let (leader_epoch, lag) = (known(one.leader_epoch), known(one.lag));
-            offsets.extend(
-                known(one.start_offset)
-                    .map(|start_offset| (at, SharePartitionOffset { start_offset, leader_epoch, lag })),
-            );
+            offsets.extend(known(one.start_offset).map(|start_offset| {
+                (at, SharePartitionOffset { start_offset, leader_epoch, lag })
+            }));
         }
     }
     Ok(offsets)

@@ -1,4 +1,5 @@
-//! The call for streams groups (KIP-1071). The calls of consumer groups list and delete them, and manage their offsets.
+//! The call for streams groups (KIP-1071). The calls of consumer groups list and delete them, and
+//! manage their offsets.
 
 use std::collections::BTreeMap;
 
@@ -78,7 +79,8 @@ pub struct StreamsAssignment {
 }
 
 impl Admin {
-    /// Returns streams groups with their topologies and members. For their offsets, see [`Admin::list_group_offsets`].
+    /// Returns streams groups with their topologies and members. For their offsets, see
+    /// [`Admin::list_group_offsets`].
     pub fn describe_streams_groups<T: AsRef<str>>(
         &self,
         groups: impl IntoIterator<Item = T>,
@@ -88,7 +90,10 @@ impl Admin {
             names(groups),
             |group_ids, _| StreamsGroupDescribeRequest { group_ids, ..Default::default() },
             |_, response| {
-                Ok(response.groups.into_iter().map(|group| (group.group_id.clone(), streams_group(group))))
+                Ok(response
+                    .groups
+                    .into_iter()
+                    .map(|group| (group.group_id.clone(), streams_group(group))))
             },
         ))
     }
@@ -126,8 +131,9 @@ fn streams_group(group: DescribedGroup) -> Result<StreamsGroupDescription, ItemE
 }
 
 fn tasks(assignment: Assignment) -> StreamsAssignment {
-    let by_id =
-        |tasks: Vec<TaskIds>| tasks.into_iter().map(|ids| (ids.subtopology_id, ids.partitions)).collect();
+    let by_id = |tasks: Vec<TaskIds>| {
+        tasks.into_iter().map(|ids| (ids.subtopology_id, ids.partitions)).collect()
+    };
     StreamsAssignment {
         active: by_id(assignment.active_tasks),
         standby: by_id(assignment.standby_tasks),

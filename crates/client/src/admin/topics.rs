@@ -10,7 +10,8 @@ use milena_protocol::messages::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreatePartitionsAssignment,
     CreatePartitionsRequest, CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicState,
     DeleteTopicsRequest, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponsePartition,
-    DescribeTopicPartitionsResponseTopic, MetadataRequest, MetadataRequestTopic, MetadataResponseTopic,
+    DescribeTopicPartitionsResponseTopic, MetadataRequest, MetadataRequestTopic,
+    MetadataResponseTopic,
 };
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -18,7 +19,8 @@ use super::client::Admin;
 use super::{AdminRequest, AlterOptions, Call, CreateTopicsOptions, PerItem, known, names};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Before this version, DeleteTopics has the names in another field. All brokers since Kafka 2.8 have it.
+/// Before this version, DeleteTopics has the names in another field. All brokers since Kafka 2.8
+/// have it.
 const DELETE_WITH_IDS: i16 = 6;
 const METADATA_BY_ID: i16 = 12;
 
@@ -42,7 +44,13 @@ impl NewTopic {
     /// A topic with the broker's default partitions, replicas and settings.
     pub fn new(name: impl Into<String>) -> Self {
         let name = name.into();
-        Self { name, partitions: -1, replication_factor: -1, assignments: Vec::new(), configs: Vec::new() }
+        Self {
+            name,
+            partitions: -1,
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs: Vec::new(),
+        }
     }
 
     /// How many partitions it gets.
@@ -59,14 +67,16 @@ impl NewTopic {
         self
     }
 
-    /// The brokers that hold each partition, the preferred leader first. This replaces the partition count and the replication factor.
+    /// The brokers that hold each partition, the preferred leader first. This replaces the
+    /// partition count and the replication factor.
     #[must_use]
     pub fn assignments(mut self, brokers: Vec<Vec<i32>>) -> Self {
         self.assignments = brokers;
         self
     }
 
-    /// Overrides one of the broker's defaults for this topic. `name` is Kafka's name of the setting.
+    /// Overrides one of the broker's defaults for this topic. `name` is Kafka's name of the
+    /// setting.
     #[must_use]
     pub fn config(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.configs.push((name.into(), value.into()));
@@ -111,7 +121,8 @@ impl NewPartitions {
 pub struct CreatedTopic {
     /// Its id; zero from brokers before Kafka 2.8.
     pub id: Uuid,
-    /// Its number of partitions. None from brokers before Kafka 2.4, and without the permission to describe the topic.
+    /// Its number of partitions. None from brokers before Kafka 2.4, and without the permission to
+    /// describe the topic.
     pub partitions: Option<i32>,
     /// The number of replicas of each partition. None in the same cases.
     pub replication_factor: Option<i16>,
@@ -147,7 +158,8 @@ pub struct PartitionDescription {
     pub isr: Vec<i32>,
     /// The ids of the offline replicas.
     pub offline_replicas: Vec<i32>,
-    /// The replicas outside the ISR that have all committed records (KIP-966). Only `describe_topics` returns them.
+    /// The replicas outside the ISR that have all committed records (KIP-966). Only
+    /// `describe_topics` returns them.
     pub eligible_leader_replicas: Vec<i32>,
 }
 
@@ -173,7 +185,9 @@ impl From<MetadataResponseTopic> for TopicDescription {
     }
 }
 
-fn described_partition(partition: DescribeTopicPartitionsResponsePartition) -> PartitionDescription {
+fn described_partition(
+    partition: DescribeTopicPartitionsResponsePartition,
+) -> PartitionDescription {
     PartitionDescription {
         partition: partition.partition_index,
         leader: super::known(partition.leader_id),
@@ -186,7 +200,8 @@ fn described_partition(partition: DescribeTopicPartitionsResponsePartition) -> P
 }
 
 impl Admin {
-    /// Creates a topic. On Apache Kafka, each broker learns of it a little later: see [`AdminRequest::wait_for_leaders`].
+    /// Creates a topic. On Apache Kafka, each broker learns of it a little later: see
+    /// [`AdminRequest::wait_for_leaders`].
     pub fn create_topic(&self, topic: NewTopic) -> AdminRequest<CreatedTopic, CreateTopicsOptions> {
         self.create_topics([topic]).and_then(PerItem::one)
     }
@@ -211,7 +226,10 @@ impl Admin {
                         partitions: known(topic.num_partitions),
                         replication_factor: known(topic.replication_factor),
                     };
-                    (topic.name, ItemError::check(topic.error_code, topic.error_message).map(|()| created))
+                    (
+                        topic.name,
+                        ItemError::check(topic.error_code, topic.error_message).map(|()| created),
+                    )
                 });
                 Ok(results)
             },
@@ -238,7 +256,9 @@ impl Admin {
                 let topics = topics.into_iter().map(|(name, new)| CreatePartitionsTopic {
                     name,
                     count: new.total,
-                    assignments: new.assignments.map(|all| all.into_iter().map(assignment).collect()),
+                    assignments: new
+                        .assignments
+                        .map(|all| all.into_iter().map(assignment).collect()),
                 });
                 CreatePartitionsRequest {
                     topics: topics.collect(),
@@ -248,7 +268,9 @@ impl Admin {
             },
             |_, response| {
                 let topics = response.results.into_iter();
-                Ok(topics.map(|topic| (topic.name, ItemError::check(topic.error_code, topic.error_message))))
+                Ok(topics.map(|topic| {
+                    (topic.name, ItemError::check(topic.error_code, topic.error_message))
+                }))
             },
         ))
     }
@@ -262,14 +284,21 @@ impl Admin {
             ItemRoute::to(Target::Controller, Subject::Topic),
             names(topics),
             |topic_names, options| {
-                let request =
-                    DeleteTopicsRequest { topic_names, timeout_ms: options.timeout_ms, ..Default::default() };
-                // Stay below the version with topic ids, which needs Kafka 2.8 and has no advantage when deleting by name.
+                let request = DeleteTopicsRequest {
+                    topic_names,
+                    timeout_ms: options.timeout_ms,
+                    ..Default::default()
+                };
+                // Stay below the version with topic ids, which needs Kafka 2.8 and has no advantage
+                // when deleting by name.
                 Versioned::new(request).at_most(DELETE_WITH_IDS - 1)
             },
             |_, response| {
                 let results = response.responses.into_iter().map(|topic| {
-                    (topic.name.unwrap_or_default(), ItemError::check(topic.error_code, topic.error_message))
+                    (
+                        topic.name.unwrap_or_default(),
+                        ItemError::check(topic.error_code, topic.error_message),
+                    )
                 });
                 Ok(results)
             },
@@ -285,16 +314,22 @@ impl Admin {
             ItemRoute::to(Target::Controller, id_subject),
             ids,
             |ids, options| {
-                let topics =
-                    ids.into_iter().map(|topic_id| DeleteTopicState { name: None, topic_id }).collect();
-                let request =
-                    DeleteTopicsRequest { topics, timeout_ms: options.timeout_ms, ..Default::default() };
+                let topics = ids
+                    .into_iter()
+                    .map(|topic_id| DeleteTopicState { name: None, topic_id })
+                    .collect();
+                let request = DeleteTopicsRequest {
+                    topics,
+                    timeout_ms: options.timeout_ms,
+                    ..Default::default()
+                };
                 Versioned::new(request).at_least(DELETE_WITH_IDS)
             },
             |_, response| {
                 let topics = response.responses.into_iter();
-                Ok(topics
-                    .map(|topic| (topic.topic_id, ItemError::check(topic.error_code, topic.error_message))))
+                Ok(topics.map(|topic| {
+                    (topic.topic_id, ItemError::check(topic.error_code, topic.error_message))
+                }))
             },
         ))
     }
@@ -336,7 +371,8 @@ impl Admin {
             ItemRoute::to(Target::Any, id_subject),
             ids,
             |ids, _| {
-                let topics = ids.into_iter().map(|topic_id| MetadataRequestTopic { name: None, topic_id });
+                let topics =
+                    ids.into_iter().map(|topic_id| MetadataRequestTopic { name: None, topic_id });
                 Versioned::new(metadata_of(topics)).at_least(METADATA_BY_ID)
             },
             |_, response| {
@@ -344,7 +380,8 @@ impl Admin {
                 Ok(topics.map(|topic| {
                     (
                         topic.topic_id,
-                        ItemError::check(topic.error_code, None).map(|()| TopicDescription::from(topic)),
+                        ItemError::check(topic.error_code, None)
+                            .map(|()| TopicDescription::from(topic)),
                     )
                 }))
             },
@@ -357,7 +394,11 @@ fn id_subject(id: Uuid) -> Subject {
 }
 
 fn metadata_of(topics: impl Iterator<Item = MetadataRequestTopic>) -> MetadataRequest {
-    MetadataRequest { topics: Some(topics.collect()), allow_auto_topic_creation: false, ..Default::default() }
+    MetadataRequest {
+        topics: Some(topics.collect()),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    }
 }
 
 fn creatable(topic: NewTopic) -> CreatableTopic {
@@ -375,10 +416,12 @@ fn creatable(topic: NewTopic) -> CreatableTopic {
 
 async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -> Result<()> {
     let brokers = call.brokers().await?;
-    let created = topics.iter().filter_map(|(name, created)| Some((name.clone(), created.as_ref().ok()?.id)));
+    let created =
+        topics.iter().filter_map(|(name, created)| Some((name.clone(), created.as_ref().ok()?.id)));
     let ids: BTreeMap<String, Uuid> = created.collect();
     let request = metadata_of(
-        ids.keys().map(|name| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
+        ids.keys()
+            .map(|name| MetadataRequestTopic { name: Some(name.clone()), topic_id: Uuid::ZERO }),
     );
     let checks = ItemCall::new(
         ItemRoute::brokers(),
@@ -387,7 +430,8 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
         move |broker, response| {
             let is_pending = |topic: &MetadataResponseTopic| {
                 // A broker that lags behind may still have a deleted topic of this name.
-                let new_id = topic.name.as_ref().and_then(|name| ids.get(name)).filter(|id| !id.is_zero());
+                let new_id =
+                    topic.name.as_ref().and_then(|name| ids.get(name)).filter(|id| !id.is_zero());
                 topic.error_code.is_retriable()
                     || new_id.is_some_and(|id| !topic.topic_id.is_zero() && topic.topic_id != *id)
                     || topic.partitions.iter().any(|partition| partition.leader_id < 0)
@@ -395,15 +439,15 @@ async fn wait_for_leaders(call: &Call, topics: &PerItem<String, CreatedTopic>) -
             let Some(topic) = response.topics.into_iter().find(is_pending) else {
                 return Ok(only_item(broker, Ok(())));
             };
-            let message = topic
-                .name
-                .map(|name| format!("topic `{name}` was created, but its leaders are not known yet"));
+            let message = topic.name.map(|name| {
+                format!("topic `{name}` was created, but its leaders are not known yet")
+            });
             Err(ItemError::Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message })
         },
     );
     let checked = call.send_items(checks.skip_unreachable_brokers()).await?;
-    // Unreachable brokers can be skipped, because they cannot give this client stale metadata. But at least one broker must have confirmed
-    // the leaders.
+    // Unreachable brokers can be skipped, because they cannot give this client stale metadata. But
+    // at least one broker must have confirmed the leaders.
     let is_confirmed = checked.iter().any(|(_, result)| result.is_ok());
     let mut errors = checked.into_iter().filter_map(|(_, result)| result.err());
     errors.find(|error| !is_confirmed || error.kind() == ErrorKind::Timeout).map_or(Ok(()), Err)
@@ -414,12 +458,14 @@ async fn describe_in_pages(call: &Call, mut names: Vec<String>) -> Result<Descri
     // Stop when no names are left, because a request without names would ask for all topics.
     while !names.is_empty() {
         let topics = names.iter().cloned().map(|name| TopicRequest { name }).collect();
-        let page =
-            call.ask_any(DescribeTopicPartitionsRequest { topics, cursor, ..Default::default() }).await?;
+        let page = call
+            .ask_any(DescribeTopicPartitionsRequest { topics, cursor, ..Default::default() })
+            .await?;
         page.topics.into_iter().for_each(|topic| add_page(&mut described, topic));
         let Some(next) = page.next_cursor else { break };
         names.retain(|name| *name >= next.topic_name);
-        cursor = Some(Cursor { topic_name: next.topic_name, partition_index: next.partition_index });
+        cursor =
+            Some(Cursor { topic_name: next.topic_name, partition_index: next.partition_index });
     }
     Ok(described)
 }

@@ -8,8 +8,9 @@ use milena_core::requests::{by_topic, of_topic, partitions_in};
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::describe_producers_request::TopicRequest;
 use milena_protocol::messages::{
-    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
-    ProducerState, WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest,
+    ListTransactionsRequest, ProducerState, WritableTxnMarker, WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
 };
 
 use super::client::Admin;
@@ -41,7 +42,8 @@ impl TransactionFilter {
         self
     }
 
-    /// Lists only the transactions whose transactional id matches a regular expression. Needs Kafka 4.1.
+    /// Lists only the transactions whose transactional id matches a regular expression. Needs Kafka
+    /// 4.1.
     #[must_use]
     pub fn pattern(mut self, pattern: impl Into<String>) -> Self {
         self.0.transactional_id_pattern = Some(pattern.into());
@@ -98,7 +100,8 @@ pub struct ProducerDescription {
 }
 
 impl Admin {
-    /// Returns the transactional ids that each broker coordinates. A dead broker has an error, and the others still have their results.
+    /// Returns the transactional ids that each broker coordinates. A dead broker has an error, and
+    /// the others still have their results.
     pub fn list_transactions(
         &self,
         filter: TransactionFilter,
@@ -112,14 +115,19 @@ impl Admin {
                 |broker, response| {
                     ItemError::check(response.error_code, None)?;
                     if let Some(state) = response.unknown_state_filters.first() {
-                        let message = Some(format!("unknown state `{state}`: use a name such as Ongoing"));
-                        return Err(ItemError::Refused { code: ErrorCode::INVALID_REQUEST, message });
+                        let message =
+                            Some(format!("unknown state `{state}`: use a name such as Ongoing"));
+                        return Err(ItemError::Refused {
+                            code: ErrorCode::INVALID_REQUEST,
+                            message,
+                        });
                     }
-                    let listed = response.transaction_states.into_iter().map(|one| TransactionListing {
-                        transactional_id: one.transactional_id,
-                        producer_id: one.producer_id,
-                        state: one.transaction_state,
-                    });
+                    let listed =
+                        response.transaction_states.into_iter().map(|one| TransactionListing {
+                            transactional_id: one.transactional_id,
+                            producer_id: one.producer_id,
+                            state: one.transaction_state,
+                        });
                     Ok(only_item(broker, Ok(listed.collect())))
                 },
             );
@@ -127,7 +135,8 @@ impl Admin {
         })
     }
 
-    /// Returns the transactions of transactional ids. An unknown id has the error TRANSACTIONAL_ID_NOT_FOUND.
+    /// Returns the transactions of transactional ids. An unknown id has the error
+    /// TRANSACTIONAL_ID_NOT_FOUND.
     pub fn describe_transactions<T: AsRef<str>>(
         &self,
         ids: impl IntoIterator<Item = T>,
@@ -138,17 +147,24 @@ impl Admin {
             |transactional_ids, _| DescribeTransactionsRequest { transactional_ids },
             |_, response| {
                 let results = response.transaction_states.into_iter().map(|one| {
-                    let partitions =
-                        one.topics.into_iter().flat_map(|topic| partitions_in(topic.topic, topic.partitions));
+                    let partitions = one
+                        .topics
+                        .into_iter()
+                        .flat_map(|topic| partitions_in(topic.topic, topic.partitions));
                     let described = TransactionDescription {
                         state: one.transaction_state,
                         producer_id: one.producer_id,
                         producer_epoch: one.producer_epoch,
-                        timeout: Duration::from_millis(one.transaction_timeout_ms.try_into().unwrap_or(0)),
+                        timeout: Duration::from_millis(
+                            one.transaction_timeout_ms.try_into().unwrap_or(0),
+                        ),
                         start_timestamp: known(one.transaction_start_time_ms),
                         partitions: partitions.collect(),
                     };
-                    (one.transactional_id, ItemError::check(one.error_code, None).map(|()| described))
+                    (
+                        one.transactional_id,
+                        ItemError::check(one.error_code, None).map(|()| described),
+                    )
                 });
                 Ok(results)
             },
@@ -159,13 +175,13 @@ impl Admin {
     pub fn describe_producers(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-    ) -> AdminRequest<PerItem<TopicPartition, Vec<ProducerDescription>>, DescribeProducersOptions> {
+    ) -> AdminRequest<PerItem<TopicPartition, Vec<ProducerDescription>>, DescribeProducersOptions>
+    {
         let partitions: Vec<_> = partitions.into_iter().collect();
         AdminRequest::new(self, move |call: Call| {
-            let route = call
-                .options
-                .broker
-                .map_or_else(ItemRoute::leaders, |id| ItemRoute::to(Target::Node(id), Subject::Partition));
+            let route = call.options.broker.map_or_else(ItemRoute::leaders, |id| {
+                ItemRoute::to(Target::Node(id), Subject::Partition)
+            });
             call.send_items(ItemCall::new(
                 route,
                 partitions,
@@ -180,7 +196,8 @@ impl Admin {
                             let checked = ItemError::check(one.error_code, one.error_message);
                             (
                                 one.partition_index,
-                                checked.map(|()| one.active_producers.iter().map(producer).collect()),
+                                checked
+                                    .map(|()| one.active_producers.iter().map(producer).collect()),
                             )
                         })
                     });
@@ -190,10 +207,11 @@ impl Admin {
         })
     }
 
-    /// Aborts a hanging transaction in one partition, without its coordinator. `producer` is from [`Admin::describe_producers`].
+    /// Aborts a hanging transaction in one partition, without its coordinator. `producer` is from
+    /// [`Admin::describe_producers`].
     ///
-    /// A transaction that its coordinator still knows could commit in its other partitions. End such a transaction with
-    /// [`force_terminate_transaction`](Self::force_terminate_transaction).
+    /// A transaction that its coordinator still knows could commit in its other partitions. End
+    /// such a transaction with [`force_terminate_transaction`](Self::force_terminate_transaction).
     pub fn abort_transaction(
         &self,
         partition: TopicPartition,
@@ -227,7 +245,8 @@ impl Admin {
         .and_then(PerItem::one)
     }
 
-    /// Fences the producers of transactional ids, and aborts their open transactions. Returns the new producer id and epoch.
+    /// Fences the producers of transactional ids, and aborts their open transactions. Returns the
+    /// new producer id and epoch.
     pub fn fence_producers<T: AsRef<str>>(
         &self,
         ids: impl IntoIterator<Item = T>,
@@ -248,7 +267,8 @@ impl Admin {
         self.request_items(items.one_item_per_request())
     }
 
-    /// Aborts the open transaction of a transactional id, even a prepared one (KIP-939), and fences its producer.
+    /// Aborts the open transaction of a transactional id, even a prepared one (KIP-939), and fences
+    /// its producer.
     pub fn force_terminate_transaction(&self, id: &str) -> AdminRequest<()> {
         self.fence_producers([id]).and_then(|fenced| fenced.one().map(drop))
     }

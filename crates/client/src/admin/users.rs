@@ -53,8 +53,10 @@ impl FromStr for ScramMechanism {
     type Err = Error;
 
     fn from_str(name: &str) -> Result<Self> {
-        let found = Self::ALL.into_iter().find(|known| known.to_string().eq_ignore_ascii_case(name));
-        found.ok_or_else(|| Error::new(ErrorKind::Config, "expected SCRAM-SHA-256 or SCRAM-SHA-512"))
+        let found =
+            Self::ALL.into_iter().find(|known| known.to_string().eq_ignore_ascii_case(name));
+        found
+            .ok_or_else(|| Error::new(ErrorKind::Config, "expected SCRAM-SHA-256 or SCRAM-SHA-512"))
     }
 }
 
@@ -80,7 +82,11 @@ pub struct ScramAlteration {
 
 impl ScramAlteration {
     /// Creates or replaces a credential. The cluster receives only a salted hash of the password.
-    pub fn upsert(user: impl Into<String>, mechanism: ScramMechanism, password: impl Into<String>) -> Self {
+    pub fn upsert(
+        user: impl Into<String>,
+        mechanism: ScramMechanism,
+        password: impl Into<String>,
+    ) -> Self {
         Self { password: Some(Secret::new(password.into())), ..Self::delete(user, mechanism) }
     }
 
@@ -99,7 +105,9 @@ impl ScramAlteration {
 
 impl Admin {
     /// Returns all users that have a SCRAM credential, by name.
-    pub fn list_user_scram_credentials(&self) -> AdminRequest<Vec<(String, Vec<ScramCredentialInfo>)>> {
+    pub fn list_user_scram_credentials(
+        &self,
+    ) -> AdminRequest<Vec<(String, Vec<ScramCredentialInfo>)>> {
         AdminRequest::new(self, async move |call| {
             let mut users = describe(&call, None).await?;
             users.sort_by(|a, b| a.0.cmp(&b.0));
@@ -115,14 +123,17 @@ impl Admin {
         let users = names(users);
         AdminRequest::new(self, async move |call| {
             check_unique(&users)?;
-            let described =
-                describe(&call, Some(users.iter().cloned().map(|name| UserName { name }).collect())).await?;
+            let described = describe(
+                &call,
+                Some(users.iter().cloned().map(|name| UserName { name }).collect()),
+            )
+            .await?;
             Ok(PerItem::in_order(users, described))
         })
     }
 
-    /// Creates, replaces and deletes SCRAM credentials. A call can have only one change for each user. Use TLS: the hash in the request
-    /// is enough to log in.
+    /// Creates, replaces and deletes SCRAM credentials. A call can have only one change for each
+    /// user. Use TLS: the hash in the request is enough to log in.
     ///
     /// ```no_run
     /// # async fn run(admin: milena::Admin, password: String) -> milena::Result<()> {
@@ -150,7 +161,8 @@ async fn describe(
     Error::check_response(response.error_code, response.error_message)?;
     let described = response.results.into_iter().map(|result| {
         let infos = ScramMechanism::ALL.into_iter().filter_map(|mechanism| {
-            let info = result.credential_infos.iter().find(|info| info.mechanism == mechanism.code())?;
+            let info =
+                result.credential_infos.iter().find(|info| info.mechanism == mechanism.code())?;
             Some(ScramCredentialInfo { mechanism, iterations: info.iterations })
         });
         let checked = Error::check_response(result.error_code, result.error_message);
@@ -190,11 +202,15 @@ fn to_request(alterations: Vec<ScramAlteration>) -> Result<AlterUserScramCredent
         match password {
             None => request.deletions.push(ScramCredentialDeletion { name, mechanism }),
             Some(password) if password.expose().is_empty() => {
-                return Err(Error::new(ErrorKind::Config, format!("the password of user `{name}` is empty")));
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    format!("the password of user `{name}` is empty"),
+                ));
             }
             Some(password) => {
                 let salt = Bytes::from(random_salt());
-                let salted_password = Bytes::from_owner(hash.pbkdf2(password.as_ref(), &salt, iterations));
+                let salted_password =
+                    Bytes::from_owner(hash.pbkdf2(password.as_ref(), &salt, iterations));
                 request.upsertions.push(ScramCredentialUpsertion {
                     name,
                     mechanism,

@@ -15,8 +15,8 @@ pub(crate) mod share;
 pub(crate) mod standalone;
 
 pub use group::{
-    GroupControl, GroupStream, PartitionReader, Partitions, Pattern, RebalanceListener, WithCommits,
-    WithoutCommits,
+    GroupControl, GroupStream, PartitionReader, Partitions, Pattern, RebalanceListener,
+    WithCommits, WithoutCommits,
 };
 pub use milena_core::consumer::group::{GroupMembershipOperation, GroupMetadata};
 pub use milena_core::consumer::share::{AcknowledgementMode, AcquireMode};

@@ -11,8 +11,8 @@ use milena_core::consumer::{
 };
 use milena_core::record::{Record, RecordBuf};
 use milena_protocol::records::{
-    AnyRecordBatch, AnyRecords, BorrowedRecord, Headers, NO_TIMESTAMP, Record as DecodedRecord, RecordsError,
-    TimestampType,
+    AnyRecordBatch, AnyRecords, BorrowedRecord, Headers, NO_TIMESTAMP, Record as DecodedRecord,
+    RecordsError, TimestampType,
 };
 
 use crate::error::{Error, ErrorKind, Result};
@@ -36,10 +36,11 @@ pub struct ConsumerRecords {
     pub partition: i32,
     /// The offset after the last record that consumers can read.
     pub high_watermark: i64,
-    /// The offset at which the next poll continues. Transaction markers can follow the last record, so it may be
-    /// higher than the last offset plus one.
+    /// The offset at which the next poll continues. Transaction markers can follow the last record,
+    /// so it may be higher than the last offset plus one.
     pub next_offset: i64,
-    /// The first offset to return. The first batch may contain earlier records, and the last one later ones.
+    /// The first offset to return. The first batch may contain earlier records, and the last one
+    /// later ones.
     pub(crate) from: i64,
     #[cfg(feature = "processor")]
     last_leader_epoch: Option<i32>,
@@ -49,8 +50,8 @@ pub struct ConsumerRecords {
     record_origin: RecordOrigin,
 }
 
-/// A record from a partition. Key, value and headers are slices of the fetch response, and can keep the whole
-/// response in memory.
+/// A record from a partition. Key, value and headers are slices of the fetch response, and can keep
+/// the whole response in memory.
 ///
 /// ```
 /// use milena::ConsumerRecord;
@@ -87,7 +88,8 @@ pub struct ConsumerRecord {
     pub value: Option<Bytes>,
     /// The headers in order; a key may occur more than once.
     pub headers: Headers,
-    /// Keeps a commit of this record from affecting a later assignment, or a new topic with the same name.
+    /// Keeps a commit of this record from affecting a later assignment, or a new topic with the
+    /// same name.
     pub(crate) origin: RecordOrigin,
 }
 
@@ -100,8 +102,8 @@ pub(crate) struct HandledPosition {
 }
 
 impl ConsumerRecord {
-    /// Creates a record without a timestamp, key, value or headers, for tests of code that handles records. Set the
-    /// fields as needed.
+    /// Creates a record without a timestamp, key, value or headers, for tests of code that handles
+    /// records. Set the fields as needed.
     pub fn new(topic: impl IntoTopicName, partition: i32, offset: i64) -> Self {
         Self {
             topic: topic.into_topic_name(),
@@ -133,7 +135,8 @@ impl ConsumerRecord {
         self.text("value", self.value.as_ref())
     }
 
-    /// Converts the value with `parse`, for example `serde_json::from_slice`. A null value is empty.
+    /// Converts the value with `parse`, for example `serde_json::from_slice`. A null value is
+    /// empty.
     ///
     /// # Errors
     /// The error of `parse`, with topic, partition and offset.
@@ -144,13 +147,15 @@ impl ConsumerRecord {
         parse(self.value.as_deref().unwrap_or_default()).map_err(|error| {
             let (partition, offset) =
                 (TopicPartition::new(Arc::clone(&self.topic), self.partition), self.offset);
-            let text = format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
+            let text =
+                format!("cannot deserialize the record at offset {offset} of {partition}: {error}");
             unusable_record(&partition, offset, text)
         })
     }
 
-    /// Returns the trace context that the sender has written into the headers, read by OpenTelemetry's global propagator. It is empty if
-    /// there is none. Needs the feature `opentelemetry`.
+    /// Returns the trace context that the sender has written into the headers, read by
+    /// OpenTelemetry's global propagator. It is empty if there is none. Needs the feature
+    /// `opentelemetry`.
     #[cfg(feature = "opentelemetry")]
     pub fn trace_context(&self) -> opentelemetry::Context {
         crate::trace_context::extract(&self.headers)
@@ -158,14 +163,19 @@ impl ConsumerRecord {
 
     #[inline]
     pub(crate) fn position_after(&self) -> HandledPosition {
-        HandledPosition { offset: self.offset + 1, leader_epoch: self.leader_epoch, origin: self.origin }
+        HandledPosition {
+            offset: self.offset + 1,
+            leader_epoch: self.leader_epoch,
+            origin: self.origin,
+        }
     }
 
     fn text<'a>(&self, what: &str, bytes: Option<&'a Bytes>) -> Result<&'a str> {
         str::from_utf8(bytes.map_or(&[], |bytes| bytes)).map_err(|error| {
             let Self { topic, partition, offset, .. } = self;
             let text = format!(
-                "the {what} of the record at offset {offset} of {topic}-{partition} is not valid UTF-8: {error}"
+                "the {what} of the record at offset {offset} of {topic}-{partition} is not valid \
+                 UTF-8: {error}"
             );
             unusable_record(&TopicPartition::new(Arc::clone(topic), *partition), *offset, text)
         })
@@ -173,8 +183,8 @@ impl ConsumerRecord {
 }
 
 impl<'a> From<&'a ConsumerRecord> for Record<'a> {
-    /// Creates a record to send, with the same key, value, headers and timestamp. The producer chooses its
-    /// partition.
+    /// Creates a record to send, with the same key, value, headers and timestamp. The producer
+    /// chooses its partition.
     fn from(consumed: &'a ConsumerRecord) -> Self {
         Self {
             timestamp: Some(consumed.timestamp).filter(|millis| *millis >= 0),
@@ -223,13 +233,14 @@ impl ConsumerRecords {
 
     /// Iterates over the records, and decodes each.
     ///
-    /// An error is the last item. The consumer's position then goes back to [`Error::offset`], so that no commit skips records.
-    /// The partition stops until a seek.
+    /// An error is the last item. The consumer's position then goes back to [`Error::offset`], so
+    /// that no commit skips records. The partition stops until a seek.
     pub fn iter(&self) -> ConsumerRecordsIter<'_> {
         ConsumerRecordsIter { records: self, cursor: Cursor::default() }
     }
 
-    /// Calls `handle` for each record. This is faster than [`iter`](Self::iter) for small records, because `handle` cannot keep them.
+    /// Calls `handle` for each record. This is faster than [`iter`](Self::iter) for small records,
+    /// because `handle` cannot keep them.
     ///
     /// ```no_run
     /// # fn run(records: milena::ConsumerRecords) -> milena::Result<()> {
@@ -243,8 +254,8 @@ impl ConsumerRecords {
     /// ```
     ///
     /// # Errors
-    /// The first error of `handle`, or of a record that cannot be decoded. Both have the same effect as `?` in a loop over
-    /// [`iter`](Self::iter).
+    /// The first error of `handle`, or of a record that cannot be decoded. Both have the same
+    /// effect as `?` in a loop over [`iter`](Self::iter).
     #[inline]
     pub fn for_each_borrowed<E: From<Error>>(
         &self,
@@ -262,7 +273,8 @@ impl ConsumerRecords {
         Ok(())
     }
 
-    /// The offsets that need no [`Cursor::next_slowly`]. The last record may have to leave a bookmark.
+    /// The offsets that need no [`Cursor::next_slowly`]. The last record may have to leave a
+    /// bookmark.
     #[inline]
     fn fast_offsets(&self) -> Range<i64> {
         self.from..self.next_offset.saturating_sub(1)
@@ -296,7 +308,8 @@ impl ConsumerRecords {
         }
     }
 
-    /// Returns the records of a batch. If polls return it in parts, each continues where the one before has stopped.
+    /// Returns the records of a batch. If polls return it in parts, each continues where the one
+    /// before has stopped.
     fn open(&self, batch: &AnyRecordBatch) -> Result<AnyRecords, RecordsError> {
         if let Some(rest) = self.decode_position.get(batch, self.from) {
             return Ok(rest);
@@ -308,11 +321,13 @@ impl ConsumerRecords {
         Ok(records)
     }
 
-    /// Stops the partition at the first record of a batch that cannot be decoded. Returns the error for the application.
+    /// Stops the partition at the first record of a batch that cannot be decoded. Returns the error
+    /// for the application.
     #[cold]
     fn stop_in(&self, batch: &AnyRecordBatch, error: &RecordsError) -> Error {
         let decodable = batch.records(DECOMPRESSED_MAX).into_iter().flatten().map_while(Result::ok);
-        let offset = decodable.last().map_or(batch.base_offset(), |last| last.offset.saturating_add(1));
+        let offset =
+            decodable.last().map_or(batch.base_offset(), |last| last.offset.saturating_add(1));
         let offset = offset.min(self.next_offset).max(self.from);
         let partition = TopicPartition::new(Arc::clone(&self.topic), self.partition);
         self.origin.stop_at(&partition, offset);
@@ -443,8 +458,8 @@ mod tests {
         ConsumerRecords::for_test(from..12, batches)
     }
 
-    /// Two records in a compressed message of format 1, at 10 and 11, with LogAppendTime 5000: as the Java client writes them,
-    /// with another offset.
+    /// Two records in a compressed message of format 1, at 10 and 11, with LogAppendTime 5000: as
+    /// the Java client writes them, with another offset.
     fn legacy_records() -> Vec<u8> {
         let hex = "000000000000000b0000004fc06eabec01090000000000001388ffffffff000000391f8b08000000000000ff63608003\
              49fdc77f3733724038c21dff8100c860cecf4b852a6004297271fda882a9a8a43c1f007f9d70254a000000";
@@ -454,19 +469,27 @@ mod tests {
 
     #[test]
     fn consumer_27_value_that_is_no_text_names_its_record() {
-        let record =
-            ConsumerRecord { value: Some(Bytes::from_static(b"\xff")), ..ConsumerRecord::new("t", 2, 7) };
+        let record = ConsumerRecord {
+            value: Some(Bytes::from_static(b"\xff")),
+            ..ConsumerRecord::new("t", 2, 7)
+        };
         assert_eq!(record.key_str().ok(), Some(""), "the key is null");
         let error = record.value_str().expect_err("not UTF-8");
-        assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(2), Some(7)));
+        assert_eq!(
+            (error.topic(), error.partition(), error.offset()),
+            (Some("t"), Some(2), Some(7))
+        );
     }
 
     #[test]
     fn legacy_records_are_read_from_the_fetch_offset() -> Result<()> {
-        let read: Vec<ConsumerRecord> = records(11, legacy_records()).iter().collect::<Result<_>>()?;
+        let read: Vec<ConsumerRecord> =
+            records(11, legacy_records()).iter().collect::<Result<_>>()?;
         let read: Vec<_> =
             read.iter().map(|r| (r.offset, r.timestamp, r.timestamp_type, r.value_str())).collect();
-        let [(11, 5000, TimestampType::LogAppendTime, Ok("two"))] = read[..] else { panic!("{read:?}") };
+        let [(11, 5000, TimestampType::LogAppendTime, Ok("two"))] = read[..] else {
+            panic!("{read:?}")
+        };
         Ok(())
     }
 
@@ -494,7 +517,10 @@ mod tests {
             batch.append(7, None, Some(b"v"), &headers);
             batch.append(5, Some(b"k"), None, &[]);
             batch.append(9, Some(b""), Some(b"w"), &headers);
-            batch.compress(codec, None, Vec::new()).unwrap().seal(Seal { base_offset, ..Default::default() })
+            batch
+                .compress(codec, None, Vec::new())
+                .unwrap()
+                .seal(Seal { base_offset, ..Default::default() })
         };
         let (first, mut damaged) = (batch(0, Compression::Lz4), batch(3, Compression::None));
         let whole = [first.clone(), damaged.clone(), legacy_records()].concat();
@@ -544,10 +570,16 @@ mod tests {
                 headers: Headers::default().with(&[Header::new("h", "1")]),
                 ..ConsumerRecord::new("t", 2, 7)
             };
-            assert_eq!((consumed.key_str().ok(), consumed.value_str().ok()), (Some("k"), Some("v")));
+            assert_eq!(
+                (consumed.key_str().ok(), consumed.value_str().ok()),
+                (Some("k"), Some("v"))
+            );
             let owned = RecordBuf::from(&consumed);
             for record in [Record::from(&consumed), owned.as_record()] {
-                assert_eq!((record.topic, record.partition, record.timestamp), ("t", None, expected));
+                assert_eq!(
+                    (record.topic, record.partition, record.timestamp),
+                    ("t", None, expected)
+                );
                 assert_eq!((record.key, record.value), (Some(&b"k"[..]), Some(&b"v"[..])));
                 assert_eq!(record.forwarded_headers.map(|headers| headers.iter().count()), Some(1));
             }
@@ -562,12 +594,14 @@ mod tests {
             batch.append(0, None, None, &[]);
         }
         let bytes = batch.seal(Seal::default());
-        for (next_offset, read, expected) in [(3, 1, Some(0)), (3, 2, Some(0)), (3, 3, Some(3)), (4, 4, None)]
+        for (next_offset, read, expected) in
+            [(3, 1, Some(0)), (3, 2, Some(0)), (3, 3, Some(3)), (4, 4, None)]
         {
             let polled = ConsumerRecords { next_offset, ..records(0, bytes.clone()) };
             assert_eq!(polled.iter().take(read).flatten().count(), read);
             let rest = polled.decode_position.get(&polled.batches[0], 9);
-            let next = rest.map(|mut rest| rest.next().map_or(-1, |record| record.expect("valid").offset));
+            let next =
+                rest.map(|mut rest| rest.next().map_or(-1, |record| record.expect("valid").offset));
             assert_eq!(next, expected, "after {read} of {next_offset} records");
         }
     }

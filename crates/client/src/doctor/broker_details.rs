@@ -9,14 +9,17 @@ use milena_protocol::ErrorCode;
 pub(super) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub(super) const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
 /// The topics to which only brokers may write. Kafka: `Topic.isInternal`.
-pub(super) const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, "__share_group_state"];
+pub(super) const INTERNAL_TOPICS: [&str; 3] =
+    [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, "__share_group_state"];
 
 /// A topic and the number of one of its partitions.
 pub(super) type PartitionName = (String, i32);
 
-/// Returns the partition of an internal topic whose leader coordinates a group or a transactional id. Kafka: `partitionFor`.
+/// Returns the partition of an internal topic whose leader coordinates a group or a transactional
+/// id. Kafka: `partitionFor`.
 pub(super) fn coordinator_partition(id: &str, partitions: usize) -> Option<i32> {
-    let hash = id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+    let hash =
+        id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
     hash.checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)
 }
 
@@ -27,9 +30,11 @@ pub(super) struct BrokerDetails {
     pub(super) groups: Vec<GroupDetails>,
     /// The state of the client's transactional.id, if it has one.
     pub(super) transaction: Option<Coordination<TransactionStatus>>,
-    /// The checked partitions that the broker leads, or the error with which it has refused to return their offsets.
+    /// The checked partitions that the broker leads, or the error with which it has refused to
+    /// return their offsets.
     pub(super) logs: Result<BTreeMap<PartitionName, Result<Log, ErrorCode>>, String>,
-    /// The open transactions that the broker coordinates and that the user may describe, by producer id.
+    /// The open transactions that the broker coordinates and that the user may describe, by
+    /// producer id.
     pub(super) ongoing: BTreeMap<i64, OngoingTransaction>,
 }
 
@@ -58,7 +63,8 @@ pub(super) enum Coordination<T> {
 #[derive(Clone, Debug)]
 pub(super) struct GroupDetails {
     pub(super) coordination: Coordination<Group>,
-    /// The response to a JoinGroup with the client's settings, of a member that does not exist. `None` if none was sent.
+    /// The response to a JoinGroup with the client's settings, of a member that does not exist.
+    /// `None` if none was sent.
     pub(super) trial_join: Option<ErrorCode>,
     /// Whether the broker has group.protocol=consumer (KIP-848).
     pub(super) has_consumer_protocol: Option<bool>,
@@ -77,7 +83,8 @@ pub(super) struct Group {
 pub(super) enum GroupKind {
     /// A group that does not exist yet.
     Absent,
-    /// Consumers have the protocol type `consumer`. Kafka Connect and the Schema Registry have their own.
+    /// Consumers have the protocol type `consumer`. Kafka Connect and the Schema Registry have
+    /// their own.
     Classic {
         protocol_type: String,
         assignor: String,
@@ -99,7 +106,8 @@ pub(super) enum CommittedOffset {
 pub(super) enum TransactionStatus {
     /// A new producer can take over the id.
     Available,
-    /// The coordinator is writing the markers of the transaction with this start time. A new producer waits for that.
+    /// The coordinator is writing the markers of the transaction with this start time. A new
+    /// producer waits for that.
     Completing { started_at_ms: i64 },
 }
 

@@ -1,7 +1,9 @@
-//! The requests that go to every broker: for its settings, and for the groups, transactions and partitions that it is responsible for.
+//! The requests that go to every broker: for its settings, and for the groups, transactions and
+//! partitions that it is responsible for.
 //!
-//! Clients find a coordinator with FindCoordinator, but that request creates the coordinators' internal topic if it is missing. So the doctor
-//! asks every broker about the group or the transactional id instead. All but the coordinator respond with NOT_COORDINATOR.
+//! Clients find a coordinator with FindCoordinator, but that request creates the coordinators'
+//! internal topic if it is missing. So the doctor asks every broker about the group or the
+//! transactional id instead. All but the coordinator respond with NOT_COORDINATOR.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,14 +17,14 @@ use milena_protocol::messages::describe_producers_request::TopicRequest;
 use milena_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, DescribeProducersRequest,
     DescribeTransactionsRequest, JoinGroupRequest, JoinGroupRequestProtocol, ListGroupsRequest,
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, ListTransactionsRequest, OffsetFetchRequest,
-    OffsetFetchRequestTopic,
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, ListTransactionsRequest,
+    OffsetFetchRequest, OffsetFetchRequestTopic,
 };
 use milena_protocol::{ApiKey, ErrorCode, Request};
 
 use super::broker_details::{
-    BrokerDetails, BrokerSettings, CommittedOffset, Coordination, Group, GroupDetails, GroupKind, Log,
-    OFFSETS_TOPIC, OngoingTransaction, OpenTransaction, PartitionName, TransactionStatus,
+    BrokerDetails, BrokerSettings, CommittedOffset, Coordination, Group, GroupDetails, GroupKind,
+    Log, OFFSETS_TOPIC, OngoingTransaction, OpenTransaction, PartitionName, TransactionStatus,
     coordinator_partition,
 };
 use super::observation::{BrokerView, Setup};
@@ -99,21 +101,29 @@ fn only<T>(items: Vec<T>) -> Result<T, String> {
 /// Interprets an error that is not specific to a request.
 fn coordination<T>(code: ErrorCode) -> Coordination<T> {
     match code {
-        ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => Coordination::NotCoordinator,
-        ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => Coordination::Loading,
-        ErrorCode::GROUP_AUTHORIZATION_FAILED | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
-            Coordination::Denied
+        ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => {
+            Coordination::NotCoordinator
         }
+        ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => Coordination::Loading,
+        ErrorCode::GROUP_AUTHORIZATION_FAILED
+        | ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Coordination::Denied,
         code => Coordination::Unknown(unexpected(code)),
     }
 }
 
-async fn broker_settings<C: Connector>(probe: &mut Probe<C>, id: NodeId) -> Result<BrokerSettings, String> {
+async fn broker_settings<C: Connector>(
+    probe: &mut Probe<C>,
+    id: NodeId,
+) -> Result<BrokerSettings, String> {
     let request = describe_settings(BROKER_RESOURCE, [id.to_string()], &BROKER_SETTINGS);
     let result = only(ask(probe, request).await?.results)?;
     match result.error_code {
         ErrorCode::NONE => Ok(BrokerSettings(
-            result.configs.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect(),
+            result
+                .configs
+                .into_iter()
+                .filter_map(|entry| Some((entry.name, entry.value?)))
+                .collect(),
         )),
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
             Err("it needs the DescribeConfigs permission on the cluster".to_owned())
@@ -128,15 +138,21 @@ async fn group_details<C: Connector>(
     view: &BrokerView,
     setup: &Setup,
 ) -> GroupDetails {
-    let mut coordination = describe_group(probe, id, setup).await.unwrap_or_else(Coordination::Unknown);
+    let mut coordination =
+        describe_group(probe, id, setup).await.unwrap_or_else(Coordination::Unknown);
     let (mut trial_join, mut has_consumer_protocol) = (None, None);
     match (setup.clients.member.protocol, &coordination) {
-        (GroupProtocol::Consumer, _) => has_consumer_protocol = supports_consumer_protocol(probe, id).await,
+        (GroupProtocol::Consumer, _) => {
+            has_consumer_protocol = supports_consumer_protocol(probe, id).await
+        }
         // A JoinGroup can convert an empty group of another kind, so those get none.
         (
             GroupProtocol::Classic,
             Coordination::NotCoordinator
-            | Coordination::Coordinator(Group { kind: GroupKind::Absent | GroupKind::Classic { .. }, .. }),
+            | Coordination::Coordinator(Group {
+                kind: GroupKind::Absent | GroupKind::Classic { .. },
+                ..
+            }),
         ) => trial_join = try_to_join(probe, id, setup).await,
         (GroupProtocol::Classic, _) => {}
     }
@@ -155,7 +171,12 @@ async fn describe_group<C: Connector>(
     let own_instance = &setup.clients.member.group_instance_id;
     let is_own = |instance: &Option<String>| instance.is_some() && instance == own_instance;
     let found = |kind, members, instance_host| {
-        Ok(Coordination::Coordinator(Group { kind, members, instance_host, offsets: Ok(BTreeMap::new()) }))
+        Ok(Coordination::Coordinator(Group {
+            kind,
+            members,
+            instance_host,
+            offsets: Ok(BTreeMap::new()),
+        }))
     };
     let request = DescribeGroupsRequest { groups: vec![id.to_owned()], ..Default::default() };
     let group = only(ask(probe, Versioned::new(request)).await?.groups)?;
@@ -163,8 +184,10 @@ async fn describe_group<C: Connector>(
         ErrorCode::NONE if group.group_state != "Dead" => {
             let twin = group.members.iter().find(|member| is_own(&member.group_instance_id));
             let host = twin.map(|member| member.client_host.clone());
-            let kind =
-                GroupKind::Classic { protocol_type: group.protocol_type, assignor: group.protocol_data };
+            let kind = GroupKind::Classic {
+                protocol_type: group.protocol_type,
+                assignor: group.protocol_data,
+            };
             return found(kind, group.members.len(), host);
         }
         ErrorCode::NONE | ErrorCode::GROUP_ID_NOT_FOUND => {}
@@ -181,7 +204,11 @@ async fn describe_group<C: Connector>(
                     Some(twin) if twin.member_epoch == LEFT_STATIC_MEMBER_EPOCH => {
                         found(GroupKind::Consumer, members - 1, None)
                     }
-                    twin => found(GroupKind::Consumer, members, twin.map(|twin| twin.client_host.clone())),
+                    twin => found(
+                        GroupKind::Consumer,
+                        members,
+                        twin.map(|twin| twin.client_host.clone()),
+                    ),
                 };
             }
             ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION => {}
@@ -198,19 +225,28 @@ async fn describe_group<C: Connector>(
         if let Some(group) = response.groups.iter().find(|group| group.group_id == id) {
             let is_share = group.group_type.eq_ignore_ascii_case("share");
             let members = usize::from(group.group_state != "Empty");
-            return found(if is_share { GroupKind::Share } else { GroupKind::Streams }, members, None);
+            return found(
+                if is_share { GroupKind::Share } else { GroupKind::Streams },
+                members,
+                None,
+            );
         }
     }
     found(GroupKind::Absent, 0, None)
 }
 
 fn describe_consumer_group(id: &str) -> Versioned<ConsumerGroupDescribeRequest> {
-    Versioned::new(ConsumerGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() })
+    Versioned::new(ConsumerGroupDescribeRequest {
+        group_ids: vec![id.to_owned()],
+        ..Default::default()
+    })
 }
 
-/// A broker lists the APIs of KIP-848 even if the protocol is turned off, and then responds with UNSUPPORTED_VERSION.
+/// A broker lists the APIs of KIP-848 even if the protocol is turned off, and then responds with
+/// UNSUPPORTED_VERSION.
 async fn supports_consumer_protocol<C: Connector>(probe: &mut Probe<C>, id: &str) -> Option<bool> {
-    if !probe.supports(ApiKey::ConsumerGroupHeartbeat, 0) || !probe.supports(ApiKey::ConsumerGroupDescribe, 0)
+    if !probe.supports(ApiKey::ConsumerGroupHeartbeat, 0)
+        || !probe.supports(ApiKey::ConsumerGroupDescribe, 0)
     {
         return (!probe.has_ended()).then_some(false);
     }
@@ -220,10 +256,16 @@ async fn supports_consumer_protocol<C: Connector>(probe: &mut Probe<C>, id: &str
 
 /// Asks the coordinator whether it would accept the client's settings, without joining.
 ///
-/// No request shows which assignors the members of a group support, but a coordinator checks the session timeout, the size of the group and
-/// the assignors before it looks the member up. This request claims to come from an existing static member. There is no such member, so the
-/// coordinator always rejects it, at the latest with UNKNOWN_MEMBER_ID. It creates no group and starts no rebalance.
-async fn try_to_join<C: Connector>(probe: &mut Probe<C>, id: &str, setup: &Setup) -> Option<ErrorCode> {
+/// No request shows which assignors the members of a group support, but a coordinator checks the
+/// session timeout, the size of the group and the assignors before it looks the member up. This
+/// request claims to come from an existing static member. There is no such member, so the
+/// coordinator always rejects it, at the latest with UNKNOWN_MEMBER_ID. It creates no group and
+/// starts no rebalance.
+async fn try_to_join<C: Connector>(
+    probe: &mut Probe<C>,
+    id: &str,
+    setup: &Setup,
+) -> Option<ErrorCode> {
     let member = &setup.clients.member;
     let millis = |time: Duration| i32::try_from(time.as_millis()).unwrap_or(i32::MAX);
     let protocols = member.assignors.iter().map(|assignor| JoinGroupRequestProtocol {
@@ -259,8 +301,9 @@ async fn committed_offsets<C: Connector>(
         require_stable: probe.supports(ApiKey::OffsetFetch, OFFSET_FETCH_WITH_STABLE),
         ..Default::default()
     };
-    let request =
-        Versioned::new(request).at_least(OFFSET_FETCH_WITH_GROUP_ERROR).at_most(OFFSET_FETCH_WITH_STABLE);
+    let request = Versioned::new(request)
+        .at_least(OFFSET_FETCH_WITH_GROUP_ERROR)
+        .at_most(OFFSET_FETCH_WITH_STABLE);
     let response = ask(probe, request).await?;
     if !response.error_code.is_ok() {
         return Err(unexpected(response.error_code));
@@ -287,7 +330,9 @@ async fn transaction_status<C: Connector>(
     let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
     let state = only(ask(probe, Versioned::new(request)).await?.transaction_states)?;
     Ok(match state.error_code {
-        ErrorCode::NONE if matches!(&*state.transaction_state, "PrepareCommit" | "PrepareAbort") => {
+        ErrorCode::NONE
+            if matches!(&*state.transaction_state, "PrepareCommit" | "PrepareAbort") =>
+        {
             let started_at_ms = state.transaction_start_time_ms;
             Coordination::Coordinator(TransactionStatus::Completing { started_at_ms })
         }
@@ -311,22 +356,27 @@ async fn ongoing_transactions<C: Connector>(
     let request = Versioned::new(DescribeTransactionsRequest { transactional_ids: ids.collect() });
     let mut ongoing = BTreeMap::new();
     for state in ask(probe, request).await?.transaction_states {
-        if let (ErrorCode::NONE, Ok(millis)) = (state.error_code, state.transaction_start_time_ms.try_into())
+        if let (ErrorCode::NONE, Ok(millis)) =
+            (state.error_code, state.transaction_start_time_ms.try_into())
         {
-            let (transactional_id, started_at) = (state.transactional_id, Duration::from_millis(millis));
+            let (transactional_id, started_at) =
+                (state.transactional_id, Duration::from_millis(millis));
             ongoing.insert(state.producer_id, OngoingTransaction { transactional_id, started_at });
         }
     }
     Ok(ongoing)
 }
 
-/// Returns the partitions that the broker leads and that the clients use, including those with the offsets of their groups.
+/// Returns the partitions that the broker leads and that the clients use, including those with the
+/// offsets of their groups.
 fn led_partitions(id: NodeId, view: &BrokerView, setup: &Setup) -> Partitions {
     let mut led = Partitions::new();
     for (name, topic) in &view.topics {
         let has_group = |index| {
-            let partition_of = |group: &String| coordinator_partition(group, topic.partitions.len());
-            name == OFFSETS_TOPIC && setup.groups.iter().any(|group| partition_of(group) == Some(index))
+            let partition_of =
+                |group: &String| coordinator_partition(group, topic.partitions.len());
+            name == OFFSETS_TOPIC
+                && setup.groups.iter().any(|group| partition_of(group) == Some(index))
         };
         for (index, partition) in &topic.partitions {
             let is_used = (setup.uses_topic(name) && name != OFFSETS_TOPIC) || has_group(*index);
@@ -343,7 +393,8 @@ async fn logs<C: Connector>(
     partitions: &Partitions,
     setup: &Setup,
 ) -> Result<BTreeMap<PartitionName, Result<Log, ErrorCode>>, String> {
-    // In this order, a last stable offset below the high watermark proves an open transaction, even while producers append records.
+    // In this order, a last stable offset below the high watermark proves an open transaction, even
+    // while producers append records.
     let ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_UNCOMMITTED).await?;
     let stable_ends = list_offsets(probe, partitions, LATEST_TIMESTAMP, READ_COMMITTED).await?;
     let starts = if !setup.groups.is_empty() {
@@ -385,8 +436,11 @@ async fn list_offsets<C: Connector>(
     if partitions.is_empty() {
         return Ok(offsets);
     }
-    let partition =
-        |index: &i32| ListOffsetsPartition { partition_index: *index, current_leader_epoch: -1, timestamp };
+    let partition = |index: &i32| ListOffsetsPartition {
+        partition_index: *index,
+        current_leader_epoch: -1,
+        timestamp,
+    };
     let topics = partitions.iter().map(|(name, indexes)| ListOffsetsTopic {
         name: name.clone(),
         partitions: indexes.iter().map(partition).collect(),
@@ -397,10 +451,15 @@ async fn list_offsets<C: Connector>(
         topics: topics.collect(),
         ..Default::default()
     };
-    for topic in ask(probe, Versioned::new(request).at_least(LIST_OFFSETS_WITH_ISOLATION)).await?.topics {
+    for topic in
+        ask(probe, Versioned::new(request).at_least(LIST_OFFSETS_WITH_ISOLATION)).await?.topics
+    {
         for partition in topic.partitions {
-            let offset =
-                if partition.error_code.is_ok() { Ok(partition.offset) } else { Err(partition.error_code) };
+            let offset = if partition.error_code.is_ok() {
+                Ok(partition.offset)
+            } else {
+                Err(partition.error_code)
+            };
             offsets.insert((topic.name.clone(), partition.partition_index), offset);
         }
     }
@@ -421,16 +480,20 @@ async fn oldest_transactions<C: Connector>(
     let request = Versioned::new(DescribeProducersRequest { topics: topics.collect() });
     for topic in ask(probe, request).await?.topics {
         for partition in topic.partitions {
-            let open = partition.active_producers.iter().filter(|state| state.current_txn_start_offset >= 0);
-            let first =
-                open.min_by_key(|state| state.current_txn_start_offset).map(|state| OpenTransaction {
+            let open = partition
+                .active_producers
+                .iter()
+                .filter(|state| state.current_txn_start_offset >= 0);
+            let first = open.min_by_key(|state| state.current_txn_start_offset).map(|state| {
+                OpenTransaction {
                     producer_id: state.producer_id,
                     first_offset: state.current_txn_start_offset,
                     last_timestamp: state
                         .last_timestamp
                         .try_into()
                         .map_or(Duration::MAX, Duration::from_millis),
-                });
+                }
+            });
             let transaction = match partition.error_code {
                 ErrorCode::NONE => Ok(first),
                 ErrorCode::TOPIC_AUTHORIZATION_FAILED => {

@@ -11,7 +11,8 @@ use crate::client_config::SetByName;
 pub(super) struct ClientSettings {
     pub(super) producer: ProducerConfig,
     pub(super) member: GroupConfig,
-    /// Whether a setting was given that only producers have. The user then needs the permission to write.
+    /// Whether a setting was given that only producers have. The user then needs the permission to
+    /// write.
     pub(super) has_producer_setting: bool,
     pub(super) has_consumer_setting: bool,
 }
@@ -29,14 +30,17 @@ impl SetByName for ClientSettings {
     fn set_by_name(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         use ConfigError::OfOtherClients;
 
-        // The file of an admin client says nothing about producing or consuming, even if it has `retries`.
+        // The file of an admin client says nothing about producing or consuming, even if it has
+        // `retries`.
         let is_admin_setting = AdminConfig::default().set(key, value).is_ok();
         match (self.producer.set(key, value), self.member.set(key, value)) {
             (Ok(()), Ok(())) => {}
             (Ok(()), Err(OfOtherClients { .. })) => self.has_producer_setting |= !is_admin_setting,
             (Err(OfOtherClients { .. }), Ok(())) => self.has_consumer_setting |= !is_admin_setting,
             _ if is_admin_setting => {}
-            (Err(OfOtherClients { .. }) | Ok(()), Err(error)) | (Err(error), _) => return Err(error),
+            (Err(OfOtherClients { .. }) | Ok(()), Err(error)) | (Err(error), _) => {
+                return Err(error);
+            }
         }
         Ok(())
     }

@@ -14,7 +14,8 @@ pub(super) struct Symptom {
     pub(super) severity: Severity,
     pub(super) code: FindingCode,
     pub(super) scope: Scope,
-    /// The address or partition. With `code`, it identifies the symptom when the cluster is probed a second time.
+    /// The address or partition. With `code`, it identifies the symptom when the cluster is probed
+    /// a second time.
     pub(super) item: String,
     /// Added to the item in the summary.
     pub(super) detail: String,
@@ -52,7 +53,10 @@ pub(super) enum Scope {
 }
 
 /// Lists the first items, and counts the others.
-pub(super) fn listing(items: impl ExactSizeIterator<Item = impl AsRef<str>>, separator: &str) -> String {
+pub(super) fn listing(
+    items: impl ExactSizeIterator<Item = impl AsRef<str>>,
+    separator: &str,
+) -> String {
     let more = items.len().saturating_sub(NAMED_MAX);
     let mut text = String::new();
     for item in items.take(NAMED_MAX) {
@@ -70,25 +74,30 @@ pub(super) fn counted(count: usize, noun: &str) -> String {
 }
 
 /// Groups symptoms into findings. `can_start` is whether any bootstrap address works.
-pub(super) fn findings<'a>(symptoms: impl Iterator<Item = &'a Symptom>, can_start: bool) -> Vec<Finding> {
+pub(super) fn findings<'a>(
+    symptoms: impl Iterator<Item = &'a Symptom>,
+    can_start: bool,
+) -> Vec<Finding> {
     let mut groups: BTreeMap<_, Vec<&Symptom>> = BTreeMap::new();
     for symptom in symptoms {
-        let group =
-            groups.entry((symptom.severity, symptom.code, &symptom.scope, symptom.tunnel)).or_default();
+        let group = groups
+            .entry((symptom.severity, symptom.code, &symptom.scope, symptom.tunnel))
+            .or_default();
         if group.last().is_none_or(|last| last.item != symptom.item) {
             group.push(symptom);
         }
     }
-    let finding = |((severity, code, scope, tunnel), symptoms): ((_, _, &Scope, _), Vec<&Symptom>)| Finding {
-        severity,
-        code,
-        summary: format!("{}: {}", headline(code, scope, symptoms.len()), items(&symptoms)),
-        effect: effect(code, severity, scope, can_start).to_owned(),
-        remedy: match tunnel {
-            Some(tunnel) => remedy_behind_tunnel(code, scope, tunnel),
-            None => remedy(code, scope) + &suggest_tunnel(code, scope, &symptoms),
-        },
-    };
+    let finding =
+        |((severity, code, scope, tunnel), symptoms): ((_, _, &Scope, _), Vec<&Symptom>)| Finding {
+            severity,
+            code,
+            summary: format!("{}: {}", headline(code, scope, symptoms.len()), items(&symptoms)),
+            effect: effect(code, severity, scope, can_start).to_owned(),
+            remedy: match tunnel {
+                Some(tunnel) => remedy_behind_tunnel(code, scope, tunnel),
+                None => remedy(code, scope) + &suggest_tunnel(code, scope, &symptoms),
+            },
+        };
     groups.into_iter().map(finding).collect()
 }
 
@@ -111,8 +120,11 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         Scope::BootstrapAndAdvertised => ("a", "bootstrap and advertised"),
         _ => ("an", "advertised"),
     };
-    let addresses =
-        if count == 1 { format!("{article} {role} address") } else { format!("{count} {role} addresses") };
+    let addresses = if count == 1 {
+        format!("{article} {role} address")
+    } else {
+        format!("{count} {role} addresses")
+    };
     let partitions = counted(count, "partition");
     match code {
         FindingCode::NameNotResolved => format!("cannot resolve {addresses}"),
@@ -121,9 +133,15 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         FindingCode::BrokerUnresponsive => {
             format!("the connection to {addresses} is accepted, but gets no response")
         }
-        FindingCode::ConnectionClosed => format!("the connection to {addresses} is accepted, but not served"),
-        FindingCode::NotABroker => format!("no Kafka broker that this client can use is at {addresses}"),
-        FindingCode::WrongSecurityProtocol => format!("security.protocol does not match {addresses}"),
+        FindingCode::ConnectionClosed => {
+            format!("the connection to {addresses} is accepted, but not served")
+        }
+        FindingCode::NotABroker => {
+            format!("no Kafka broker that this client can use is at {addresses}")
+        }
+        FindingCode::WrongSecurityProtocol => {
+            format!("security.protocol does not match {addresses}")
+        }
         FindingCode::TlsFailed => format!("TLS fails at {addresses}"),
         FindingCode::LoginFailed => format!("the login fails at {addresses}"),
         FindingCode::TwoClusters => "bootstrap.servers leads to more than one cluster".to_owned(),
@@ -133,7 +151,9 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
             Scope::Broker(name) => format!("the metadata of {name:.400} is stale"),
             _ => "metadata is stale".to_owned(),
         },
-        FindingCode::LeadersDisagree => format!("the brokers disagree about the leader of {partitions}"),
+        FindingCode::LeadersDisagree => {
+            format!("the brokers disagree about the leader of {partitions}")
+        }
         FindingCode::NoLeader => format!("{partitions} without a leader"),
         FindingCode::BelowMinIsr => format!("{partitions} below min.insync.replicas"),
         FindingCode::LeaderNotServing => format!("the leader refuses requests for {partitions}"),
@@ -142,13 +162,17 @@ fn headline(code: FindingCode, scope: &Scope, count: usize) -> String {
         }
         FindingCode::CoordinatorUnavailable => "no coordinator is available".to_owned(),
         FindingCode::SettingRefused => format!("{} cannot be used", counted(count, "setting")),
-        FindingCode::GroupIncompatible => format!("this consumer cannot join {}", counted(count, "group")),
+        FindingCode::GroupIncompatible => {
+            format!("this consumer cannot join {}", counted(count, "group"))
+        }
         FindingCode::GroupFull => counted(count, "full group"),
         FindingCode::InstanceIdInUse => "group.instance.id is in use".to_owned(),
         FindingCode::NoValidOffset => {
             format!("auto.offset.reset=none, but there is no valid offset for {partitions}")
         }
-        FindingCode::OffsetOutOfRange => format!("the committed offset is outside the log of {partitions}"),
+        FindingCode::OffsetOutOfRange => {
+            format!("the committed offset is outside the log of {partitions}")
+        }
         FindingCode::OpenTransaction => "a transaction stays open".to_owned(),
         FindingCode::RecordSizeLimit => {
             format!("the size of records is limited in {}", counted(count, "topic"))
@@ -185,72 +209,90 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
         | Code::TlsFailed
         | Code::LoginFailed => match (scope, code) {
             _ if severity == Severity::Advice => {
-                "The host's other IP version works. A client that tries this one first waits for its connection timeout."
+                "The host's other IP version works. A client that tries this one first waits for \
+                 its connection timeout."
             }
             _ if !can_start => "No client with these settings can start on this machine.",
             (Scope::Bootstrap, Code::HostUnresponsive | Code::BrokerUnresponsive) => {
-                "A client that picks this address waits for a timeout before it tries the next one. So some starts and \
-                 metadata refreshes hang, and others do not."
+                "A client that picks this address waits for a timeout before it tries the next \
+                 one. So some starts and metadata refreshes hang, and others do not."
             }
             (Scope::Bootstrap, _) => {
-                "A client that picks this address must try another one. Some clients give up instead."
+                "A client that picks this address must try another one. Some clients give up \
+                 instead."
             }
             _ => {
-                "Clients get the metadata, but cannot use this broker. Its partitions and groups time out, while the \
-                 others work."
+                "Clients get the metadata, but cannot use this broker. Its partitions and groups \
+                 time out, while the others work."
             }
         },
         Code::TwoClusters => {
             "Each client picks a cluster at random. Records and offsets are split between them."
         }
         Code::WrongCluster => {
-            "Clients that do not check the cluster id write to the wrong cluster, or report unknown topics. The others time out."
+            "Clients that do not check the cluster id write to the wrong cluster, or report \
+             unknown topics. The others time out."
         }
         Code::WrongBroker => {
-            "Requests reach a broker that is not the leader. Clients retry NOT_LEADER_OR_FOLLOWER until they time out."
+            "Requests reach a broker that is not the leader. Clients retry NOT_LEADER_OR_FOLLOWER \
+             until they time out."
         }
         Code::StaleMetadata | Code::LeadersDisagree => {
-            "A client gets right or wrong leaders and topics, depending on the broker that it asks. Some clients fail, \
-             and others work."
+            "A client gets right or wrong leaders and topics, depending on the broker that it \
+             asks. Some clients fail, and others work."
         }
-        Code::NoLeader | Code::LeaderNotServing => "These partitions can be neither written nor read.",
+        Code::NoLeader | Code::LeaderNotServing => {
+            "These partitions can be neither written nor read."
+        }
         Code::InternalTopicUnusable => {
-            "Clients that need the topic get COORDINATOR_NOT_AVAILABLE and retry. Group members receive no records, and \
-             transactional producers time out when they start."
+            "Clients that need the topic get COORDINATOR_NOT_AVAILABLE and retry. Group members \
+             receive no records, and transactional producers time out when they start."
         }
         Code::CoordinatorUnavailable => {
-            "Members of such a group can neither join nor commit, and such a transactional producer cannot start. Other \
-             groups and ids may work."
+            "Members of such a group can neither join nor commit, and such a transactional \
+             producer cannot start. Other groups and ids may work."
         }
-        Code::SettingRefused => "A client with this setting fails when it starts or joins its group.",
+        Code::SettingRefused => {
+            "A client with this setting fails when it starts or joins its group."
+        }
         Code::GroupIncompatible => {
             "The coordinator rejects the consumer, usually with INCONSISTENT_GROUP_PROTOCOL."
         }
-        Code::GroupFull => "The present members work, but another one fails with GROUP_MAX_SIZE_REACHED.",
-        Code::InstanceIdInUse => {
-            "Only one of two consumers with this id can work. The other fails with FENCED_INSTANCE_ID or \
-             UNRELEASED_INSTANCE_ID."
+        Code::GroupFull => {
+            "The present members work, but another one fails with GROUP_MAX_SIZE_REACHED."
         }
-        Code::NoValidOffset => "The consumer returns an error instead of records from these partitions.",
+        Code::InstanceIdInUse => {
+            "Only one of two consumers with this id can work. The other fails with \
+             FENCED_INSTANCE_ID or UNRELEASED_INSTANCE_ID."
+        }
+        Code::NoValidOffset => {
+            "The consumer returns an error instead of records from these partitions."
+        }
         Code::OffsetOutOfRange => {
-            "The group never gets the deleted records. Its next member continues where auto.offset.reset says, so with the \
-             default `latest` it also skips the records that are still there."
+            "The group never gets the deleted records. Its next member continues where \
+             auto.offset.reset says, so with the default `latest` it also skips the records that \
+             are still there."
         }
         Code::OpenTransaction => {
-            "Consumers with isolation.level=read_committed see no later record until the transaction ends. If it contains \
-             offsets of a group, no new member of that group starts to read."
+            "Consumers with isolation.level=read_committed see no later record until the \
+             transaction ends. If it contains offsets of a group, no new member of that group \
+             starts to read."
         }
         Code::RecordSizeLimit => {
-            "Records that are larger after compression fail with MESSAGE_TOO_LARGE. A group that does not fit into one record cannot finish its rebalance."
+            "Records that are larger after compression fail with MESSAGE_TOO_LARGE. A group that \
+             does not fit into one record cannot finish its rebalance."
         }
         Code::BelowMinIsr => {
-            "Producers with acks=all get NOT_ENOUGH_REPLICAS. Since Kafka 3.7, consumers do not see new records either."
+            "Producers with acks=all get NOT_ENOUGH_REPLICAS. Since Kafka 3.7, consumers do not \
+             see new records either."
         }
         Code::TopicMissing if severity == Severity::Advice => {
-            "The first producer creates the topic with the defaults of the cluster. Until then, consumers get no records."
+            "The first producer creates the topic with the defaults of the cluster. Until then, \
+             consumers get no records."
         }
         Code::TopicMissing => {
-            "Consumers get no records, and producers time out unless the brokers create the topic for them."
+            "Consumers get no records, and producers time out unless the brokers create the topic \
+             for them."
         }
         Code::TopicInternal => {
             "Each record fails with INVALID_TOPIC_EXCEPTION. Consumers can read the topic."
@@ -259,14 +301,22 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
             "This user can either produce or consume, but not both. That may be intended."
         }
         Code::MissingPermission => {
-            "Clients fail with TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED or TRANSACTIONAL_ID_AUTHORIZATION_FAILED."
+            "Clients fail with TOPIC_AUTHORIZATION_FAILED, GROUP_AUTHORIZATION_FAILED or \
+             TRANSACTIONAL_ID_AUTHORIZATION_FAILED."
         }
         Code::CertificateExpiresSoon => {
-            "Once it expires, new connections fail. Existing connections keep working, so the failure may show only at the next restart."
+            "Once it expires, new connections fail. Existing connections keep working, so the \
+             failure may show only at the next restart."
         }
-        Code::NoSpareReplica => "If one more broker stops, even for a restart, producers with acks=all fail.",
-        Code::UnderReplicated => "Clients work, but these partitions survive fewer failures than planned.",
-        Code::MinIsrAboveReplicas => "Records are acknowledged with fewer copies than the setting promises.",
+        Code::NoSpareReplica => {
+            "If one more broker stops, even for a restart, producers with acks=all fail."
+        }
+        Code::UnderReplicated => {
+            "Clients work, but these partitions survive fewer failures than planned."
+        }
+        Code::MinIsrAboveReplicas => {
+            "Records are acknowledged with fewer copies than the setting promises."
+        }
         Code::OneRack => "If that rack fails, these partitions can be neither written nor read.",
         Code::SingleBootstrapAddress => {
             "While it is down, no client can start, although the other brokers work."
@@ -274,7 +324,8 @@ fn effect(code: FindingCode, severity: Severity, scope: &Scope, can_start: bool)
     }
 }
 
-/// The doctor cannot tell a tunnel from the broker behind it. The tunnel is the likelier cause, and the easier one to check.
+/// The doctor cannot tell a tunnel from the broker behind it. The tunnel is the likelier cause, and
+/// the easier one to check.
 fn remedy_behind_tunnel(code: FindingCode, scope: &Scope, tunnel: Tunnel) -> String {
     use FindingCode::{
         LoginFailed, TlsFailed, TwoClusters, WrongBroker, WrongCluster, WrongSecurityProtocol,
@@ -291,7 +342,8 @@ fn remedy_behind_tunnel(code: FindingCode, scope: &Scope, tunnel: Tunnel) -> Str
                 .to_owned();
         }
         Tunnel::AddressMap => {
-            "this entry of milena.address.map, and that its tunnel is running and leads to this broker"
+            "this entry of milena.address.map, and that its tunnel is running and leads to this \
+             broker"
         }
         Tunnel::Socks5Proxy => {
             "that the proxy of milena.socks5.proxy is running, and that it can reach this broker"
@@ -306,14 +358,18 @@ fn suggest_tunnel(code: FindingCode, scope: &Scope, symptoms: &[&Symptom]) -> St
 
     // Behind a tunnel, the name of a bootstrap server does not resolve either.
     let is_advertised = *scope != Scope::Bootstrap;
-    if !(code == NameNotResolved || (is_advertised && matches!(code, ConnectionRefused | HostUnresponsive))) {
+    if !(code == NameNotResolved
+        || (is_advertised && matches!(code, ConnectionRefused | HostUnresponsive)))
+    {
         return String::new();
     }
     // An item begins with the address, and a host with several IP addresses has several items.
-    let addresses = BTreeSet::from_iter(symptoms.iter().filter_map(|symptom| symptom.item.split(' ').next()));
+    let addresses =
+        BTreeSet::from_iter(symptoms.iter().filter_map(|symptom| symptom.item.split(' ').next()));
     let entries = addresses.iter().map(|address| format!("{address}=HOST:PORT"));
     format!(
-        " If you reach the brokers through a tunnel or other ports, set milena.address.map={}, or set milena.socks5.proxy.",
+        " If you reach the brokers through a tunnel or other ports, set milena.address.map={}, or \
+         set milena.socks5.proxy.",
         Vec::from_iter(entries).join(",")
     )
 }
@@ -324,7 +380,8 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
     let or_address = |first: &str| match scope {
         Scope::Bootstrap => format!("{first}, or take the address out of bootstrap.servers."),
         _ => format!(
-            "{first}, or set advertised.listeners of the broker to an address that reaches it from this machine."
+            "{first}, or set advertised.listeners of the broker to an address that reaches it \
+             from this machine."
         ),
     };
     let text = match code {
@@ -333,33 +390,38 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
             return or_address("Start the broker, check its listeners and published ports");
         }
         Code::HostUnresponsive => return or_address("Bring the host back, open the firewall"),
-        Code::ConnectionClosed => return or_address("Read the broker's log, check any proxy in between"),
+        Code::ConnectionClosed => {
+            return or_address("Read the broker's log, check any proxy in between");
+        }
         Code::NotABroker => return or_address("Check the port"),
         Code::WrongCluster | Code::WrongBroker => {
             return or_address("Correct the DNS entry or the port mapping");
         }
         Code::BrokerUnresponsive => {
-            "Check whether the broker is frozen or overloaded, and any proxy in between. For a login, also check the \
-             identity provider."
+            "Check whether the broker is frozen or overloaded, and any proxy in between. For a \
+             login, also check the identity provider."
         }
         Code::WrongSecurityProtocol => {
-            "Set security.protocol as shown, or use the port of another listener. An advertised address must lead to \
-             the same listener as the bootstrap address."
+            "Set security.protocol as shown, or use the port of another listener. An advertised \
+             address must lead to the same listener as the bootstrap address."
         }
         Code::TlsFailed => "Correct the certificate or the ssl.* setting that the error names.",
         Code::LoginFailed => {
-            "Follow the error's advice, or check sasl.mechanism and the credentials. The broker's log may have the reason."
+            "Follow the error's advice, or check sasl.mechanism and the credentials. The broker's \
+             log may have the reason."
         }
         Code::TwoClusters => "Keep only the addresses of one cluster in bootstrap.servers.",
         Code::StaleMetadata => {
-            "Check this broker's connection to the controller, and restart it if it does not catch up."
+            "Check this broker's connection to the controller, and restart it if it does not \
+             catch up."
         }
         Code::LeadersDisagree => {
-            "Check each broker's connection to the controller, and that each has this listener. Restart the broker that is wrong."
+            "Check each broker's connection to the controller, and that each has this listener. \
+             Restart the broker that is wrong."
         }
         Code::NoLeader => {
-            "Start the brokers that have their replicas, and check that they have this listener. An unclean election \
-             also helps, but loses records."
+            "Start the brokers that have their replicas, and check that they have this listener. \
+             An unclean election also helps, but loses records."
         }
         Code::BelowMinIsr | Code::UnderReplicated => {
             "Start the missing brokers, or find out why their replicas fall behind."
@@ -368,32 +430,36 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
             "Check the broker's log and its disks, and that its advertised address leads to it."
         }
         Code::InternalTopicUnusable => {
-            "Start more brokers, or lower this setting and restart the brokers. A single broker needs \
-             offsets.topic.replication.factor=1, transaction.state.log.replication.factor=1 and \
-             transaction.state.log.min.isr=1."
+            "Start more brokers, or lower this setting and restart the brokers. A single broker \
+             needs offsets.topic.replication.factor=1, transaction.state.log.replication.factor=1 \
+             and transaction.state.log.min.isr=1."
         }
         Code::CoordinatorUnavailable => {
-            "Start the brokers that have the replicas of the internal topic. If they run, read the coordinator's log."
+            "Start the brokers that have the replicas of the internal topic. If they run, read \
+             the coordinator's log."
         }
-        Code::SettingRefused => "Change the client's setting, or the brokers' setting that is named.",
+        Code::SettingRefused => {
+            "Change the client's setting, or the brokers' setting that is named."
+        }
         Code::GroupIncompatible => {
-            "Use another group.id, or the same settings as the members. To change the assignor of a running group, first \
-             add the new one to the list of every member."
+            "Use another group.id, or the same settings as the members. To change the assignor of \
+             a running group, first add the new one to the list of every member."
         }
         Code::GroupFull => "Stop a member, or raise the brokers' limit.",
         Code::InstanceIdInUse => {
-            "Give each consumer its own group.instance.id. If that member is the application itself, nothing is wrong."
+            "Give each consumer its own group.instance.id. If that member is the application \
+             itself, nothing is wrong."
         }
         Code::NoValidOffset => {
             "Set the offsets with `milena groups reset`, or choose another auto.offset.reset."
         }
         Code::OffsetOutOfRange => {
-            "Choose where the group continues with `milena groups reset`. If it was too slow or down for too long, raise \
-             the topic's retention."
+            "Choose where the group continues with `milena groups reset`. If it was too slow or \
+             down for too long, raise the topic's retention."
         }
         Code::OpenTransaction => {
-            "Let its producer commit, or restart that producer, which aborts it. If the producer is gone, find and abort \
-             the transaction with `milena transactions`."
+            "Let its producer commit, or restart that producer, which aborts it. If the producer \
+             is gone, find and abort the transaction with `milena transactions`."
         }
         Code::RecordSizeLimit => {
             "If records can be that large, raise max.message.bytes with `milena configs alter`."
@@ -401,15 +467,20 @@ fn remedy(code: FindingCode, scope: &Scope) -> String {
         Code::TopicMissing => "Check the name, or create the topic with `milena topics create`.",
         Code::TopicInternal => "Produce to another topic.",
         Code::MissingPermission => {
-            "If the user needs the permission, an administrator can grant it with `milena acls add`."
+            "If the user needs the permission, an administrator can grant it with `milena acls \
+             add`."
         }
         Code::CertificateExpiresSoon => "Renew the certificate.",
         Code::NoSpareReplica | Code::MinIsrAboveReplicas => {
-            "Keep more replicas in sync than min.insync.replicas requires. The usual setup is 3 replicas and min.insync.replicas=2."
+            "Keep more replicas in sync than min.insync.replicas requires. The usual setup is 3 \
+             replicas and min.insync.replicas=2."
         }
-        Code::OneRack => "Move a replica to a broker in another rack, with `milena topics reassign`.",
+        Code::OneRack => {
+            "Move a replica to a broker in another rack, with `milena topics reassign`."
+        }
         Code::SingleBootstrapAddress => {
-            "List two or three brokers, unless this address belongs to a load balancer in front of all of them."
+            "List two or three brokers, unless this address belongs to a load balancer in front \
+             of all of them."
         }
     };
     text.to_owned()

@@ -21,8 +21,8 @@ use crate::machine::Machine;
 use crate::security::Security;
 use crate::transport::Connector;
 
-/// The maximum number of host names, and of connections, in one round of probes. Each name needs a thread, and each
-/// connection a file descriptor.
+/// The maximum number of host names, and of connections, in one round of probes. Each name needs a
+/// thread, and each connection a file descriptor.
 pub(super) const ADDRESSES_MAX: usize = 400;
 
 pub(super) struct Gatherer<N> {
@@ -41,17 +41,20 @@ enum Progress {
 
 /// The ids of the clusters whose details a visit has asked for.
 type AskedClusters = Arc<Mutex<BTreeSet<Option<String>>>>;
-/// Takes the metadata of an address before its visit ends. The queue is unbounded, because each visit sends once.
+/// Takes the metadata of an address before its visit ends. The queue is unbounded, because each
+/// visit sends once.
 type ViewSender = mpsc::UnboundedSender<(Address, Arc<BrokerView>)>;
 
 impl<N: Connector + Clone> Gatherer<N> {
-    /// Visits the bootstrap addresses, and each advertised address as soon as a broker names it. Does not repeat the visits in `kept`.
+    /// Visits the bootstrap addresses, and each advertised address as soon as a broker names it.
+    /// Does not repeat the visits in `kept`.
     pub(super) async fn probe_all(self: &Arc<Self>, kept: Vec<Visit>) -> ProbeRound {
         let mut round = ProbeRound { visits: kept, omitted: Vec::new() };
         let (mut tasks, asked) = (JoinSet::new(), AskedClusters::default());
         // The known addresses, with the brokers that should be there.
         let mut known: BTreeMap<Address, BTreeSet<NodeId>> = BTreeMap::new();
-        let mut new: Vec<_> = self.setup.bootstrap.iter().map(|address| (address.clone(), None)).collect();
+        let mut new: Vec<_> =
+            self.setup.bootstrap.iter().map(|address| (address.clone(), None)).collect();
         let (mut bootstrap_clusters, mut connections) = (BTreeSet::new(), 0);
         let (sender, mut views): (ViewSender, _) = mpsc::unbounded_channel();
         loop {
@@ -71,7 +74,8 @@ impl<N: Connector + Clone> Gatherer<N> {
                     if self.setup.bootstrap.contains(&address) {
                         bootstrap_clusters.insert(view.cluster_id.clone());
                     }
-                    // An advertised address may lead to another cluster. The brokers of that one are not our concern.
+                    // An advertised address may lead to another cluster. The brokers of that one
+                    // are not our concern.
                     if bootstrap_clusters.contains(&view.cluster_id) {
                         new.extend(view.brokers.iter().map(|(id, broker)| (broker.address.clone(), Some(*id))));
                     }
@@ -90,8 +94,10 @@ impl<N: Connector + Clone> Gatherer<N> {
                         }
                         if !round.has_visit(&address, Some(target.ip())) {
                             connections += 1;
-                            let visit =
-                                Visit { steps: vec![step], ..Visit::new(address.clone(), Some(target.ip())) };
+                            let visit = Visit {
+                                steps: vec![step],
+                                ..Visit::new(address.clone(), Some(target.ip()))
+                            };
                             let ids = known.get(&address).cloned().unwrap_or_default();
                             let (asked, sender) = (Arc::clone(&asked), sender.clone());
                             tasks.spawn(Arc::clone(self).visit(visit, target, ids, asked, sender));
@@ -100,7 +106,8 @@ impl<N: Connector + Clone> Gatherer<N> {
                 }
                 Some(Ok(Progress::Visited(mut visit))) => {
                     if let Some(view) = &mut visit.view {
-                        let mut earlier = round.visits.iter().filter_map(|visit| visit.view.as_ref());
+                        let mut earlier =
+                            round.visits.iter().filter_map(|visit| visit.view.as_ref());
                         if let Some(same) = earlier.find(|earlier| **earlier == *view) {
                             *view = Arc::clone(same);
                         }
@@ -113,9 +120,11 @@ impl<N: Connector + Clone> Gatherer<N> {
 
     async fn resolve(self: Arc<Self>, address: Address) -> Progress {
         let started_at = Instant::now();
-        let refused = |reason: String| Some(StepFailure::new(StepKind::Name, FailureKind::Refused, &reason));
+        let refused =
+            |reason: String| Some(StepFailure::new(StepKind::Name, FailureKind::Refused, &reason));
         let machine = Machine::current();
-        let lookup = self.network.resolve(&machine, HostPort { host: &address.host, port: address.port });
+        let lookup =
+            self.network.resolve(&machine, HostPort { host: &address.host, port: address.port });
         let failure = match timeout_at(self.limits.step_deadline(started_at), lookup).await {
             Err(_) => self.limits.expire(StepKind::Name, started_at).into_failure(),
             Ok(Err(error)) => refused(error.to_string()),
@@ -154,19 +163,26 @@ impl<N: Connector + Clone> Gatherer<N> {
                 let view = Arc::new(view);
                 // Ignore the error: the round has been dropped.
                 let _ = sender.send((visit.address.clone(), Arc::clone(&view)));
-                let here = view.brokers.iter().filter(|(_, broker)| broker.address == visit.address);
+                let here =
+                    view.brokers.iter().filter(|(_, broker)| broker.address == visit.address);
                 ids.extend(here.map(|(id, _)| *id));
                 for &id in &ids {
                     if let Some(is_it) = requests::is_broker(&mut probe, &view, id).await {
                         visit.identities.insert(id, is_it);
                     }
                 }
-                if asked.lock().unwrap_or_else(PoisonError::into_inner).insert(view.cluster_id.clone()) {
-                    visit.details = Some(requests::cluster_details(&mut probe, &view, &self.setup).await);
+                if asked
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(view.cluster_id.clone())
+                {
+                    visit.details =
+                        Some(requests::cluster_details(&mut probe, &view, &self.setup).await);
                 }
                 ids.retain(|id| visit.identities.get(id) != Some(&false));
                 if let [id] = Vec::from_iter(ids)[..] {
-                    visit.broker = Some((id, broker_details(&mut probe, id, &view, &self.setup).await));
+                    visit.broker =
+                        Some((id, broker_details(&mut probe, id, &view, &self.setup).await));
                 }
                 visit.fastest_response = probe.fastest_response;
                 visit.is_interrupted = probe.has_ended();
@@ -180,7 +196,9 @@ impl<N: Connector + Clone> Gatherer<N> {
 async fn read_view<C: Connector>(probe: &mut Probe<C>) -> Result<BrokerView, ProbeError> {
     let response = probe.request(metadata_request(None)).await?;
     if !response.error_code.is_ok() {
-        return Err(probe.reject_metadata(&format!("the metadata has the error {}", response.error_code)));
+        return Err(
+            probe.reject_metadata(&format!("the metadata has the error {}", response.error_code))
+        );
     }
     if response.brokers.is_empty() {
         return Err(probe.reject_metadata("the metadata names no broker: it may still be starting"));

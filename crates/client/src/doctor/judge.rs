@@ -1,8 +1,9 @@
 //! Builds the report from one or two rounds of probes. This code does no I/O.
 //!
-//! Brokers learn of each change at slightly different times, and a partition has no leader for a moment in each election. So such a fault
-//! is reported only if a second round finds exactly the same. If a slow broker leaves no time for that, the first round's findings are
-//! reported, except for differences between brokers: their responses were seconds apart.
+//! Brokers learn of each change at slightly different times, and a partition has no leader for a
+//! moment in each election. So such a fault is reported only if a second round finds exactly the
+//! same. If a slow broker leaves no time for that, the first round's findings are reported, except
+//! for differences between brokers: their responses were seconds apart.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use super::observation::{ProbeRound, Setup};
 use super::report::{FindingCode, Report, Severity, SkippedCheck};
 
 fn may_pass(symptom: &Symptom) -> bool {
-    // Offsets and logs are read at different times, so the offset of a busy group can seem to be outside the log.
+    // Offsets and logs are read at different times, so the offset of a busy group can seem to be
+    // outside the log.
     let needs_confirmation =
         symptom.severity == Severity::Fault || symptom.code == FindingCode::OffsetOutOfRange;
     needs_confirmation && !symptom.is_final
@@ -30,14 +32,17 @@ pub(super) fn judge(setup: &Setup, first: &ProbeRound, second: Option<&ProbeRoun
     let second = second.filter(|second| unfinished(second) <= unfinished(first));
     let first = Diagnosis::new(setup, first, &AdvertisedAddresses::new());
     let second = second.map(|second| Diagnosis::new(setup, second, &first.advertised));
-    let (last, earlier) = second.as_ref().map_or((&first, &[][..]), |second| (second, &first.symptoms[..]));
+    let (last, earlier) =
+        second.as_ref().map_or((&first, &[][..]), |second| (second, &first.symptoms[..]));
     let earlier = BTreeSet::from_iter(earlier.iter().map(|symptom| (symptom.code, &symptom.item)));
-    let (certain, unconfirmed): (Vec<&Symptom>, Vec<&Symptom>) = last.symptoms.iter().partition(|symptom| {
-        let is_difference = matches!(symptom.code, FindingCode::StaleMetadata | FindingCode::LeadersDisagree);
-        !may_pass(symptom)
-            || earlier.contains(&(symptom.code, &symptom.item))
-            || (second.is_none() && !is_difference)
-    });
+    let (certain, unconfirmed): (Vec<&Symptom>, Vec<&Symptom>) =
+        last.symptoms.iter().partition(|symptom| {
+            let is_difference =
+                matches!(symptom.code, FindingCode::StaleMetadata | FindingCode::LeadersDisagree);
+            !may_pass(symptom)
+                || earlier.contains(&(symptom.code, &symptom.item))
+                || (second.is_none() && !is_difference)
+        });
     let mut skipped = last.skipped.clone();
     if !unconfirmed.is_empty() {
         let items = unconfirmed.iter().map(|symptom| format!("{}: {}", symptom.code, symptom.item));

@@ -12,8 +12,9 @@
 //! # }
 //! ```
 
-// `gather.rs` visits the addresses, each with a `Probe`, and returns a `ProbeRound` of plain data. The pure `judge.rs` makes the report: a
-// `Diagnosis` finds the symptoms of a round, and `findings.rs` has their texts.
+// `gather.rs` visits the addresses, each with a `Probe`, and returns a `ProbeRound` of plain data.
+// The pure `judge.rs` makes the report: a `Diagnosis` finds the symptoms of a round, and
+// `findings.rs` has their texts.
 
 mod broker_details;
 mod broker_requests;
@@ -35,7 +36,8 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 pub use report::{
-    Endpoint, FailureKind, Finding, FindingCode, Report, Severity, SkippedCheck, Step, StepFailure, StepKind,
+    Endpoint, FailureKind, Finding, FindingCode, Report, Severity, SkippedCheck, Step, StepFailure,
+    StepKind,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -54,12 +56,15 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 /// The pause before the second round. Brokers normally learn of a change within milliseconds.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// Checks whether producers, group members and transactions with given settings can work with a cluster.
+/// Checks whether producers, group members and transactions with given settings can work with a
+/// cluster.
 ///
-/// That covers each address, the metadata of each broker, the partitions, the coordinators, the brokers' limits, the certificates and the
-/// user's permissions. A report without a fault means that nothing which the doctor could check keeps these clients from working.
+/// That covers each address, the metadata of each broker, the partitions, the coordinators, the
+/// brokers' limits, the certificates and the user's permissions. A report without a fault means
+/// that nothing which the doctor could check keeps these clients from working.
 ///
-/// It changes nothing, and needs only a client's permissions. A check that lacks a permission is listed in [`Report::skipped`].
+/// It changes nothing, and needs only a client's permissions. A check that lacks a permission is
+/// listed in [`Report::skipped`].
 #[derive(Clone, Debug)]
 pub struct Doctor {
     settings: Settings<ClientSettings>,
@@ -69,46 +74,56 @@ pub struct Doctor {
 }
 
 impl Doctor {
-    /// Prepares the checks of a cluster. `cluster` is a list of addresses, such as `host:port,host:port`, or a [`ClientConfig`].
+    /// Prepares the checks of a cluster. `cluster` is a list of addresses, such as
+    /// `host:port,host:port`, or a [`ClientConfig`].
     pub fn new(cluster: impl Into<ClientConfig>) -> Self {
         let settings = cluster.into().into_settings(ClientSettings::new);
-        Self { settings, topics: BTreeSet::new(), groups: BTreeSet::new(), timeout: DEFAULT_TIMEOUT }
+        Self {
+            settings,
+            topics: BTreeSet::new(),
+            groups: BTreeSet::new(),
+            timeout: DEFAULT_TIMEOUT,
+        }
     }
 
-    /// Takes the settings of producers, consumers and admin clients by their Kafka names. See [`set`](Self::set).
+    /// Takes the settings of producers, consumers and admin clients by their Kafka names. See
+    /// [`set`](Self::set).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> Self {
         crate::properties::set_all(Self::new(ClientConfig::default()), properties, Self::set)
     }
 
-    /// Sets a setting of the application's producer or consumer by its Kafka name, such as `isolation.level`.
+    /// Sets a setting of the application's producer or consumer by its Kafka name, such as
+    /// `isolation.level`.
     ///
-    /// With `group.id` or `transactional.id`, the doctor also checks that group or those transactions. A setting that only producers have
-    /// means that the user must be allowed to write to the [`topics`](Self::topics), and likewise for consumers and reading.
+    /// With `group.id` or `transactional.id`, the doctor also checks that group or those
+    /// transactions. A setting that only producers have means that the user must be allowed to
+    /// write to the [`topics`](Self::topics), and likewise for consumers and reading.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.settings.set(key, value);
         self
     }
 
-    /// Names the topics that the clients use. They must exist, and the user must be allowed to use them. Problems with the partitions of
-    /// other topics are then only advice.
+    /// Names the topics that the clients use. They must exist, and the user must be allowed to use
+    /// them. Problems with the partitions of other topics are then only advice.
     #[must_use]
     pub fn topics<T: AsRef<str>>(mut self, topics: impl IntoIterator<Item = T>) -> Self {
         self.topics.extend(topics.into_iter().map(|topic| topic.as_ref().to_owned()));
         self
     }
 
-    /// Also checks that a consumer can join these groups and commit offsets. They replace the `group.id` of the settings.
+    /// Also checks that a consumer can join these groups and commit offsets. They replace the
+    /// `group.id` of the settings.
     #[must_use]
     pub fn groups<T: AsRef<str>>(mut self, groups: impl IntoIterator<Item = T>) -> Self {
         self.groups.extend(groups.into_iter().map(|group| group.as_ref().to_owned()));
         self
     }
 
-    /// The time limit for a run, 10 s by default. An address counts as silent if it does not respond within 40 % of this time. The timeouts
-    /// in the client's settings do not apply.
+    /// The time limit for a run, 10 s by default. An address counts as silent if it does not
+    /// respond within 40 % of this time. The timeouts in the client's settings do not apply.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout.min(TIMEOUT_MAX);
@@ -117,11 +132,13 @@ impl Doctor {
 
     /// Runs all checks, on a thread of their own. Dropping the future ends them.
     ///
-    /// Checking a healthy cluster takes a few round trips. A fault that may be transient, such as a missing leader, is checked again after
-    /// 2 s. Each run asks each broker for the metadata of all topics, so do not run it every second.
+    /// Checking a healthy cluster takes a few round trips. A fault that may be transient, such as a
+    /// missing leader, is checked again after 2 s. Each run asks each broker for the metadata of
+    /// all topics, so do not run it every second.
     ///
     /// # Errors
-    /// A setting is invalid, or the system cannot start a thread. A cluster that cannot be reached is a finding, not an error.
+    /// A setting is invalid, or the system cannot start a thread. A cluster that cannot be reached
+    /// is a finding, not an error.
     pub async fn run(&self) -> Result<Report> {
         let (doctor, (mut sender, report)) = (self.clone(), oneshot::channel());
         let work = move || {
@@ -135,13 +152,17 @@ impl Doctor {
                     () = sender.closed() => None,
                 }
             });
-            // Do not wait for the runtime's threads. A thread may hang in the system's DNS resolver for minutes.
+            // Do not wait for the runtime's threads. A thread may hang in the system's DNS resolver
+            // for minutes.
             runtime.shutdown_background();
             if let Some(outcome) = outcome {
                 drop(sender.send(outcome));
             }
         };
-        thread::Builder::new().name("milena-doctor".to_owned()).spawn(work).map_err(system_error)?;
+        thread::Builder::new()
+            .name("milena-doctor".to_owned())
+            .spawn(work)
+            .map_err(system_error)?;
         report.await.map_err(|_| system_error("its thread has panicked"))?
     }
 
@@ -179,7 +200,8 @@ impl Doctor {
         if let Some(authenticator) = security.authenticator.clone() {
             tokio::spawn(async move { authenticator.keep_fresh().await });
         }
-        // Reserve the last tenth of the time for building the report, and for starting and ending the command.
+        // Reserve the last tenth of the time for building the report, and for starting and ending
+        // the command.
         let tenth = self.timeout / 10;
         let limits = Limits { step_timeout: 4 * tenth, deadline: started_at + 9 * tenth };
         let gatherer = Arc::new(Gatherer { config, network, security, setup, limits });

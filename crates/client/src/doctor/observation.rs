@@ -66,7 +66,8 @@ impl Setup {
         self.clients.has_producer_setting || !self.has_consumer()
     }
 
-    /// Whether one of the clients would ask the brokers to create a missing topic. By default, only producers do.
+    /// Whether one of the clients would ask the brokers to create a missing topic. By default, only
+    /// producers do.
     pub(super) fn may_create_topics(&self) -> bool {
         self.clients.producer.client.allow_auto_create_topics.unwrap_or(self.may_have_producer())
     }
@@ -104,11 +105,13 @@ pub(super) struct Visit {
     pub(super) certificates: Vec<Certificate>,
     /// Visits with the same metadata share it.
     pub(super) view: Option<Arc<BrokerView>>,
-    /// For the ids that the metadata has at this address: whether the peer is that broker. An id is missing if that is unknown.
+    /// For the ids that the metadata has at this address: whether the peer is that broker. An id is
+    /// missing if that is unknown.
     pub(super) identities: BTreeMap<NodeId, bool>,
     /// Only one visit to each cluster has them.
     pub(super) details: Option<ClusterDetails>,
-    /// The peer's id and its details. Only a visit to an advertised address has them, unless another broker responds there.
+    /// The peer's id and its details. Only a visit to an advertised address has them, unless
+    /// another broker responds there.
     pub(super) broker: Option<(NodeId, BrokerDetails)>,
     /// Whether the connection or the time ended between the metadata and the last request.
     pub(super) is_interrupted: bool,
@@ -137,8 +140,8 @@ impl Visit {
         self.view.is_none() && self.failure.is_none()
     }
 
-    /// Whether the failure needs no confirmation. A silence has already lasted for a while, and a second attempt with a wrong password
-    /// could lock the account.
+    /// Whether the failure needs no confirmation. A silence has already lasted for a while, and a
+    /// second attempt with a wrong password could lock the account.
     pub(super) fn has_final_failure(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.kind != FailureKind::Refused)
     }
@@ -207,13 +210,16 @@ pub(super) struct ClusterDetails {
     pub(super) max_message_bytes: BTreeMap<String, usize>,
     /// The settings with which the named topics refuse records.
     pub(super) record_rules: Vec<RecordRule>,
-    /// The internal topics that certainly do not exist. The metadata also lacks those that the user may not describe.
+    /// The internal topics that certainly do not exist. The metadata also lacks those that the user
+    /// may not describe.
     pub(super) missing_topics: BTreeSet<String>,
-    /// The named topics that are missing, and that this user could create with the defaults of the cluster.
+    /// The named topics that are missing, and that this user could create with the defaults of the
+    /// cluster.
     pub(super) creatable_topics: BTreeSet<String>,
     /// The number of brokers, including those that are down. Brokers report it since Kafka 4.0.
     pub(super) registered_brokers: Option<usize>,
-    /// Whether a min.insync.replicas above the number of replicas counts as that number (KAFKA-15583).
+    /// Whether a min.insync.replicas above the number of replicas counts as that number
+    /// (KAFKA-15583).
     pub(super) limits_min_isr: bool,
     /// In the order of [`Setup::topics`].
     pub(super) topics: Vec<Result<TopicAccess, String>>,
@@ -255,9 +261,10 @@ impl Certificate {
     /// Leaves out a root after the first certificate: the peer uses its own copy.
     pub(super) fn of_chain(chain: &[impl AsRef<[u8]>]) -> Vec<Self> {
         let read = |index, der: &[u8]| {
-            let fields =
-                CertificateFields::parse(der).filter(|fields| index == 0 || !fields.is_self_issued)?;
-            let [not_before, not_after] = fields.validity()?.map(|time| Duration::from_secs(time.as_secs()));
+            let fields = CertificateFields::parse(der)
+                .filter(|fields| index == 0 || !fields.is_self_issued)?;
+            let [not_before, not_after] =
+                fields.validity()?.map(|time| Duration::from_secs(time.as_secs()));
             Some(Self { common_name: fields.common_name(), not_before, not_after })
         };
         chain.iter().enumerate().filter_map(|(index, der)| read(index, der.as_ref())).collect()

@@ -1,7 +1,7 @@
 //! [`Probe`]: one connection whose steps are timed.
 //!
-//! It runs the `NetworkClient`, the connection task and the login of a real client, so it fails where a client fails. It never calls
-//! `NetworkClient::poll`, so there are no other timeouts.
+//! It runs the `NetworkClient`, the connection task and the login of a real client, so it fails
+//! where a client fails. It never calls `NetworkClient::poll`, so there are no other timeouts.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,8 +15,8 @@ use milena_core::cluster::{Cluster, NodeId};
 use milena_core::config::ClientConfig;
 use milena_core::engine::{Command, ConnectionId, Event};
 use milena_core::network::{
-    ClientRequest, DisconnectCause, NetworkClient, RequestFailure, RequestOwner, Response, SharedRequest,
-    StateChange, Versioned,
+    ClientRequest, DisconnectCause, NetworkClient, RequestFailure, RequestOwner, Response,
+    SharedRequest, StateChange, Versioned,
 };
 use milena_core::time::Instant as LogicalTime;
 use milena_protocol::{ApiKey, HostPort, Request};
@@ -32,10 +32,12 @@ use crate::transport::{ChannelBuilder, Connector};
 
 /// The id of the only address of a bootstrap cluster.
 const NODE: NodeId = -1;
-/// The maximum number of reconnects. A client may reconnect to use an older ApiVersions, and to ask whether a login is required.
+/// The maximum number of reconnects. A client may reconnect to use an older ApiVersions, and to ask
+/// whether a login is required.
 const RECONNECTS_MAX: u8 = 2;
 const EVENT_QUEUE: usize = 16;
-/// How often a probe yields before it reports a silence, so that its connection can read. The thread may have been busy.
+/// How often a probe yields before it reports a silence, so that its connection can read. The
+/// thread may have been busy.
 const YIELDS_BEFORE_SILENCE: usize = 3;
 
 /// How long the doctor waits.
@@ -52,7 +54,8 @@ impl Limits {
         self.deadline.min(since + self.step_timeout)
     }
 
-    /// Returns the result of a step that has waited from `since` to its deadline. A short wait proves nothing.
+    /// Returns the result of a step that has waited from `since` to its deadline. A short wait
+    /// proves nothing.
     pub(super) fn expire(&self, step: StepKind, since: Instant) -> ProbeError {
         let waited = self.step_deadline(since).saturating_duration_since(since);
         if waited < self.step_timeout * 3 / 4 {
@@ -99,7 +102,9 @@ impl<C: Connector> Connector for TlsObserver<C> {
 
     fn note_tls_session(&self, session: &rustls::ClientConnection) {
         // Ignore the error: the probe may have ended.
-        let _ = self.chains.send(Certificate::of_chain(session.peer_certificates().unwrap_or_default()));
+        let _ = self
+            .chains
+            .send(Certificate::of_chain(session.peer_certificates().unwrap_or_default()));
     }
 }
 
@@ -115,13 +120,20 @@ struct ProbeTasks<C> {
 }
 
 impl<C: Connector> ProbeTasks<C> {
-    fn connect(&mut self, connection: ConnectionId, (host, port): (Arc<str>, u16), address: SocketAddr) {
+    fn connect(
+        &mut self,
+        connection: ConnectionId,
+        (host, port): (Arc<str>, u16),
+        address: SocketAddr,
+    ) {
         let (frames, queue) = mpsc::unbounded_channel();
-        let (channels, report, max_frame) = (Arc::clone(&self.channels), self.report.clone(), self.max_frame);
+        let (channels, report, max_frame) =
+            (Arc::clone(&self.channels), self.report.clone(), self.max_frame);
         self.frames = Some(frames);
         self.running.spawn(async move {
             let broker = HostPort { host: &host, port };
-            connection::run(connection, &channels, (broker, address), queue, report, max_frame).await;
+            connection::run(connection, &channels, (broker, address), queue, report, max_frame)
+                .await;
         });
     }
 
@@ -135,7 +147,9 @@ impl<C: Connector> ProbeTasks<C> {
     fn continue_login(&mut self, connection: ConnectionId, host: &str, command: SaslCommand) {
         match command {
             SaslCommand::Start => {
-                let Some(authenticator) = self.channels.security.authenticator.clone() else { return };
+                let Some(authenticator) = self.channels.security.authenticator.clone() else {
+                    return;
+                };
                 let (sender, replies) = mpsc::channel(1);
                 let exchange = SaslExchange { connection, events: self.report.clone(), replies };
                 let host = host.to_owned();
@@ -174,7 +188,8 @@ impl StepLog {
         }
     }
 
-    /// Marks a step as failed, even if it had already completed. In TLS 1.3, a broker refuses a client certificate after the handshake.
+    /// Marks a step as failed, even if it had already completed. In TLS 1.3, a broker refuses a
+    /// client certificate after the handshake.
     fn fail(&mut self, failure: StepFailure) -> ProbeError {
         self.done.retain(|done| done.kind < failure.step);
         ProbeError::Failed(failure)
@@ -217,8 +232,10 @@ impl<C: Connector> Probe<C> {
             security.authenticator.as_ref().map(|_| StepKind::Login),
             Some(StepKind::Metadata),
         ];
-        let ((report, events), (observed, chains)) = (mpsc::channel(EVENT_QUEUE), mpsc::unbounded_channel());
-        let channels = ChannelBuilder { connector: TlsObserver { connector, chains: observed }, security };
+        let ((report, events), (observed, chains)) =
+            (mpsc::channel(EVENT_QUEUE), mpsc::unbounded_channel());
+        let channels =
+            ChannelBuilder { connector: TlsObserver { connector, chains: observed }, security };
         Self {
             network,
             now: LogicalTime::ORIGIN,
@@ -271,9 +288,11 @@ impl<C: Connector> Probe<C> {
         let started_at = Instant::now();
         let response = self.exchange(&request.into()).await?;
         let elapsed = started_at.elapsed();
-        self.fastest_response = Some(self.fastest_response.map_or(elapsed, |fastest| fastest.min(elapsed)));
-        let response =
-            response.decode::<R>().map_err(|error| wrong_response(&RequestFailure::Malformed(error)))?;
+        self.fastest_response =
+            Some(self.fastest_response.map_or(elapsed, |fastest| fastest.min(elapsed)));
+        let response = response
+            .decode::<R>()
+            .map_err(|error| wrong_response(&RequestFailure::Malformed(error)))?;
         self.steps.complete(StepKind::Metadata);
         Ok(response)
     }
@@ -304,7 +323,8 @@ impl<C: Connector> Probe<C> {
         Err(self.error.clone().unwrap_or(ProbeError::OutOfTime))
     }
 
-    /// Whether the client can connect or send now. Jumps over a backoff or a throttle: the broker enforces that itself.
+    /// Whether the client can connect or send now. Jumps over a backoff or a throttle: the broker
+    /// enforces that itself.
     fn can_progress(&mut self) -> bool {
         let ready_at = self.network.poll_delay(NODE, self.now);
         if ready_at != LogicalTime::FAR_FUTURE {
@@ -366,7 +386,8 @@ impl<C: Connector> Probe<C> {
             Some(Event::Disconnected { reason, is_hang_up: false, .. })
                 if self.steps.current() != StepKind::Connection =>
             {
-                let failure = StepFailure::new(self.steps.current(), FailureKind::Mismatch, &reason);
+                let failure =
+                    StepFailure::new(self.steps.current(), FailureKind::Mismatch, &reason);
                 self.error = Some(self.steps.fail(failure));
             }
             Some(event) => {
@@ -387,10 +408,12 @@ impl<C: Connector> Probe<C> {
             }
             StateChange::Disconnected { cause, reason } => {
                 let failure = match *cause {
-                    DisconnectCause::AuthenticationFailed { is_wrong_protocol, .. } => StepFailure {
-                        is_wrong_protocol,
-                        ..StepFailure::new(StepKind::Login, FailureKind::Mismatch, reason)
-                    },
+                    DisconnectCause::AuthenticationFailed { is_wrong_protocol, .. } => {
+                        StepFailure {
+                            is_wrong_protocol,
+                            ..StepFailure::new(StepKind::Login, FailureKind::Mismatch, reason)
+                        }
+                    }
                     DisconnectCause::ProtocolViolation => {
                         StepFailure::new(step, FailureKind::Mismatch, reason)
                     }
@@ -407,11 +430,17 @@ impl<C: Connector> Probe<C> {
                     self.error = Some(self.steps.fail(failure));
                 }
             }
-            StateChange::Connecting | StateChange::Unresponsive { .. } | StateChange::RespondsAgain => {}
+            StateChange::Connecting
+            | StateChange::Unresponsive { .. }
+            | StateChange::RespondsAgain => {}
         }
     }
 }
 
 fn wrong_response(failure: &RequestFailure) -> ProbeError {
-    ProbeError::Failed(StepFailure::new(StepKind::Metadata, FailureKind::Mismatch, &failure.to_string()))
+    ProbeError::Failed(StepFailure::new(
+        StepKind::Metadata,
+        FailureKind::Mismatch,
+        &failure.to_string(),
+    ))
 }

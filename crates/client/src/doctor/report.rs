@@ -38,7 +38,8 @@ macro_rules! named_enum {
     };
 }
 
-/// What the doctor has seen. Its texts contain names from the brokers: escape them for a terminal or a web page.
+/// What the doctor has seen. Its texts contain names from the brokers: escape them for a terminal
+/// or a web page.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Report {
@@ -46,17 +47,22 @@ pub struct Report {
     pub cluster_id: Option<String>,
     /// The number of brokers in the metadata.
     pub brokers: usize,
-    /// The number of checked partitions. Brokers hide the topics that the user is not allowed to describe.
+    /// The number of checked partitions. Brokers hide the topics that the user is not allowed to
+    /// describe.
     pub partitions: usize,
-    /// The topics that the clients use. If none was named, the permissions on topics were not checked.
+    /// The topics that the clients use. If none was named, the permissions on topics were not
+    /// checked.
     pub topics: Vec<String>,
-    /// The groups that were checked. If there is none, the report does not say whether a group can work.
+    /// The groups that were checked. If there is none, the report does not say whether a group can
+    /// work.
     pub groups: Vec<String>,
-    /// The transactional.id that was checked. Without one, the report does not say whether transactions can work.
+    /// The transactional.id that was checked. Without one, the report does not say whether
+    /// transactions can work.
     pub transactional_id: Option<String>,
     /// The bootstrap addresses in their order, then the other advertised addresses.
     pub endpoints: Vec<Endpoint>,
-    /// The faults, then the advice. All addresses or partitions with the same problem share one finding.
+    /// The faults, then the advice. All addresses or partitions with the same problem share one
+    /// finding.
     pub findings: Vec<Finding>,
     /// The checks without a result. They may hide faults.
     pub skipped: Vec<SkippedCheck>,
@@ -81,7 +87,8 @@ pub struct Endpoint {
     pub is_bootstrap: bool,
     /// The brokers that have the address in the metadata.
     pub advertised_by: Vec<i32>,
-    /// The steps that have succeeded, in order. If the time limit was reached, the list ends early without a failure.
+    /// The steps that have succeeded, in order. If the time limit was reached, the list ends early
+    /// without a failure.
     pub steps: Vec<Step>,
     /// The step that has failed.
     pub failure: Option<StepFailure>,
@@ -112,7 +119,8 @@ pub struct StepFailure {
     pub kind: FailureKind,
     /// The error that a client gets.
     pub reason: String,
-    /// Whether the listener has a different security.protocol than the client. The report has that as the code of a finding.
+    /// Whether the listener has a different security.protocol than the client. The report has that
+    /// as the code of a finding.
     #[serde(skip)]
     pub(super) is_wrong_protocol: bool,
 }
@@ -224,11 +232,13 @@ named_enum! {
         TopicInternal = "topic_internal",
         /// The user lacks a permission on a named topic, a group or the transactional id.
         MissingPermission = "missing_permission",
-        /// `__consumer_offsets` or `__transaction_state` cannot be created with the brokers' settings, or would accept no writes.
+        /// `__consumer_offsets` or `__transaction_state` cannot be created with the brokers'
+        /// settings, or would accept no writes.
         InternalTopicUnusable = "internal_topic_unusable",
         /// A group or the transactional id has no coordinator, or the coordinator cannot write.
         CoordinatorUnavailable = "coordinator_unavailable",
-        /// The brokers refuse a setting of the client or are too slow for it, or two settings contradict each other.
+        /// The brokers refuse a setting of the client or are too slow for it, or two settings
+        /// contradict each other.
         SettingRefused = "setting_refused",
         /// A group is of another type, or its members have other assignors or another protocol.
         GroupIncompatible = "group_incompatible",
@@ -238,7 +248,8 @@ named_enum! {
         InstanceIdInUse = "instance_id_in_use",
         /// A group has no offset in the log of a partition, and auto.offset.reset is `none`.
         NoValidOffset = "no_valid_offset",
-        /// A group's committed offset is outside the log, so auto.offset.reset decides where it continues.
+        /// A group's committed offset is outside the log, so auto.offset.reset decides where it
+        /// continues.
         OffsetOutOfRange = "offset_out_of_range",
         /// A transaction has been open for more than a minute, and consumers wait for it.
         OpenTransaction = "open_transaction",

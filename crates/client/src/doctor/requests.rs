@@ -1,15 +1,17 @@
 //! The requests that any broker can answer for the whole cluster.
 //!
-//! No request of the doctor changes the cluster. Where only a modifying request reveals a permission, it names a member or a producer that
-//! cannot exist, so the broker checks the permission and then rejects it.
+//! No request of the doctor changes the cluster. Where only a modifying request reveals a
+//! permission, it names a member or a producer that cannot exist, so the broker checks the
+//! permission and then rejects it.
 
 use std::collections::BTreeSet;
 
 use milena_core::cluster::NodeId;
 use milena_core::network::Versioned;
 use milena_protocol::messages::{
-    ApiVersionsRequest, CreatableTopic, CreateTopicsRequest, DescribeClusterRequest, DescribeConfigsRequest,
-    DescribeConfigsResource, EndTxnRequest, HeartbeatRequest, MetadataRequest, MetadataRequestTopic,
+    ApiVersionsRequest, CreatableTopic, CreateTopicsRequest, DescribeClusterRequest,
+    DescribeConfigsRequest, DescribeConfigsResource, EndTxnRequest, HeartbeatRequest,
+    MetadataRequest, MetadataRequestTopic,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 use milena_security::acl::AclOperation;
@@ -30,8 +32,8 @@ const API_VERSIONS_WITH_IDENTITY: i16 = 5;
 const CREATE_TOPICS_WITH_DEFAULTS: i16 = 4;
 const METADATA_WITH_RIGHTS: i16 = 8;
 const METADATA_WITHOUT_CREATION: i16 = 4;
-/// The newest Fetch version of Kafka 3.7, by which we recognise that release. Since 3.7, min.insync.replicas is capped at the replication
-/// factor (KAFKA-15583).
+/// The newest Fetch version of Kafka 3.7, by which we recognise that release. Since 3.7,
+/// min.insync.replicas is capped at the replication factor (KAFKA-15583).
 const FETCH_OF_KAFKA_3_7: i16 = 16;
 
 /// Returns whether the peer is the broker `id`. `None` if it does not tell.
@@ -40,7 +42,8 @@ pub(super) async fn is_broker<C: Connector>(
     view: &BrokerView,
     id: NodeId,
 ) -> Option<bool> {
-    if view.cluster_id.is_some() && probe.supports(ApiKey::ApiVersions, API_VERSIONS_WITH_IDENTITY) {
+    if view.cluster_id.is_some() && probe.supports(ApiKey::ApiVersions, API_VERSIONS_WITH_IDENTITY)
+    {
         // KIP-1242.
         let request = ApiVersionsRequest {
             client_software_name: "milena".to_owned(),
@@ -54,7 +57,8 @@ pub(super) async fn is_broker<C: Connector>(
             _ => None,
         };
     }
-    // An older broker describes only its own settings, and only to a user with DescribeConfigs on the cluster.
+    // An older broker describes only its own settings, and only to a user with DescribeConfigs on
+    // the cluster.
     let request = describe_settings(BROKER_RESOURCE, [id.to_string()], &["broker.id"]);
     match probe.request(request).await.ok()?.results.first()?.error_code {
         ErrorCode::NONE => Some(true),
@@ -112,7 +116,8 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
     let settings = [POLICY, MAX_AHEAD, MAX_AGE, MAX_DIFFERENCE];
     let request = describe_settings(TOPIC_RESOURCE, topics.to_vec(), &settings);
     let mut rules = Vec::new();
-    for result in probe.request(request).await.map(|response| response.results).unwrap_or_default() {
+    for result in probe.request(request).await.map(|response| response.results).unwrap_or_default()
+    {
         for entry in result.configs {
             let value = entry.value.unwrap_or_default();
             let millis = value.parse().unwrap_or(i64::MAX);
@@ -122,7 +127,8 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
                 MAX_AGE | MAX_DIFFERENCE if millis < i64::MAX => "timestamps",
                 _ => continue,
             };
-            let (topic, setting) = (result.resource_name.clone(), format!("{}={value}", entry.name));
+            let (topic, setting) =
+                (result.resource_name.clone(), format!("{}={value}", entry.name));
             rules.push(RecordRule { topic, field, setting });
         }
     }
@@ -131,11 +137,13 @@ async fn record_rules<C: Connector>(probe: &mut Probe<C>, topics: &[String]) -> 
 
 async fn count_registered_brokers<C: Connector>(probe: &mut Probe<C>) -> Option<usize> {
     let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
-    let response = probe.request(Versioned::new(request).at_least(CLUSTER_WITH_FENCED_BROKERS)).await.ok()?;
+    let response =
+        probe.request(Versioned::new(request).at_least(CLUSTER_WITH_FENCED_BROKERS)).await.ok()?;
     response.error_code.is_ok().then_some(response.brokers.len())
 }
 
-/// Also finds out whether the internal topics exist. A Metadata request that names them would make an old broker create them.
+/// Also finds out whether the internal topics exist. A Metadata request that names them would make
+/// an old broker create them.
 async fn read_topic_settings<C: Connector>(
     probe: &mut Probe<C>,
     view: &BrokerView,
@@ -144,7 +152,8 @@ async fn read_topic_settings<C: Connector>(
     const MIN_ISR: &str = "min.insync.replicas";
     const MAX_BYTES: &str = "max.message.bytes";
     let unseen = [OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].map(str::to_owned).into_iter();
-    let names = view.topics.keys().cloned().chain(unseen.filter(|name| !view.topics.contains_key(name)));
+    let names =
+        view.topics.keys().cloned().chain(unseen.filter(|name| !view.topics.contains_key(name)));
     let request = describe_settings(TOPIC_RESOURCE, names, &[MIN_ISR, MAX_BYTES]);
     let results = match probe.request(request).await {
         Ok(response) => response.results,
@@ -164,7 +173,8 @@ async fn read_topic_settings<C: Connector>(
                 details.missing_topics.insert(result.resource_name);
             }
         } else if result.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-            details.min_isr_error = Some("it needs the DescribeConfigs permission on the topic".to_owned());
+            details.min_isr_error =
+                Some("it needs the DescribeConfigs permission on the topic".to_owned());
         } else if !result.error_code.is_ok() {
             details.min_isr_error.get_or_insert_with(|| unexpected(result.error_code));
         }
@@ -175,8 +185,9 @@ async fn topic_access<C: Connector>(
     probe: &mut Probe<C>,
     names: &[String],
 ) -> Vec<Result<TopicAccess, String>> {
-    let topics =
-        names.iter().map(|name| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() });
+    let topics = names
+        .iter()
+        .map(|name| MetadataRequestTopic { name: Some(name.clone()), ..Default::default() });
     let request = MetadataRequest {
         topics: Some(topics.collect()),
         allow_auto_topic_creation: false,
@@ -188,8 +199,9 @@ async fn topic_access<C: Connector>(
         let topics = &response.as_ref().map_err(ToString::to_string)?.topics;
         let topic = topics.iter().find(|topic| topic.name.as_ref() == Some(name));
         let topic = topic.ok_or("the broker's response lacks the topic")?;
-        let allows =
-            |operation: AclOperation| topic.topic_authorized_operations & (1 << operation.code()) != 0;
+        let allows = |operation: AclOperation| {
+            topic.topic_authorized_operations & (1 << operation.code()) != 0
+        };
         match topic.error_code {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED => Ok(TopicAccess::Denied),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION => {
@@ -209,9 +221,11 @@ async fn topic_access<C: Connector>(
     names.iter().map(access).collect()
 }
 
-/// Returns the missing topics whose automatic creation would pass the checks of the name, the permission and the number of brokers.
+/// Returns the missing topics whose automatic creation would pass the checks of the name, the
+/// permission and the number of brokers.
 ///
-/// A broker creates a topic for a producer with the same request. With `validate_only`, it changes nothing.
+/// A broker creates a topic for a producer with the same request. With `validate_only`, it changes
+/// nothing.
 async fn creatable_topics<C: Connector>(
     probe: &mut Probe<C>,
     setup: &Setup,
@@ -233,12 +247,14 @@ async fn creatable_topics<C: Connector>(
     }
 
     let request = CreateTopicsRequest { topics, validate_only: true, ..Default::default() };
-    let response = probe.request(Versioned::new(request).at_least(CREATE_TOPICS_WITH_DEFAULTS)).await;
+    let response =
+        probe.request(Versioned::new(request).at_least(CREATE_TOPICS_WITH_DEFAULTS)).await;
     let results = response.map(|response| response.topics).unwrap_or_default();
     results.into_iter().filter(|topic| topic.error_code.is_ok()).map(|topic| topic.name).collect()
 }
 
-/// Sends the heartbeat of a member that does not exist. Each broker checks the permission to read the group before anything else.
+/// Sends the heartbeat of a member that does not exist. Each broker checks the permission to read
+/// the group before anything else.
 async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<bool, String> {
     let request = HeartbeatRequest {
         group_id: group.to_owned(),
@@ -246,7 +262,12 @@ async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<boo
         member_id: UNKNOWN_MEMBER.to_owned(),
         group_instance_id: None,
     };
-    match probe.request(Versioned::new(request)).await.map_err(|error| error.to_string())?.error_code {
+    match probe
+        .request(Versioned::new(request))
+        .await
+        .map_err(|error| error.to_string())?
+        .error_code
+    {
         ErrorCode::GROUP_AUTHORIZATION_FAILED => Ok(false),
         ErrorCode::UNKNOWN_MEMBER_ID
         | ErrorCode::GROUP_ID_NOT_FOUND
@@ -257,7 +278,8 @@ async fn may_join<C: Connector>(probe: &mut Probe<C>, group: &str) -> Result<boo
     }
 }
 
-/// Aborts the transaction of a producer that does not exist. Each broker checks the permission to write before anything else.
+/// Aborts the transaction of a producer that does not exist. Each broker checks the permission to
+/// write before anything else.
 async fn may_transact<C: Connector>(probe: &mut Probe<C>, id: &str) -> Result<bool, String> {
     let request = EndTxnRequest {
         transactional_id: id.to_owned(),
@@ -265,7 +287,12 @@ async fn may_transact<C: Connector>(probe: &mut Probe<C>, id: &str) -> Result<bo
         producer_epoch: 0,
         committed: false,
     };
-    match probe.request(Versioned::new(request)).await.map_err(|error| error.to_string())?.error_code {
+    match probe
+        .request(Versioned::new(request))
+        .await
+        .map_err(|error| error.to_string())?
+        .error_code
+    {
         ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Ok(false),
         ErrorCode::INVALID_PRODUCER_ID_MAPPING
         | ErrorCode::CONCURRENT_TRANSACTIONS

@@ -9,15 +9,15 @@ use tokio::io::DuplexStream;
 
 use super::FindingCode as Code;
 use super::broker_details::{
-    BrokerDetails, BrokerSettings, CommittedOffset, Coordination, Group, GroupDetails, GroupKind, Log,
-    OFFSETS_TOPIC, OngoingTransaction, OpenTransaction, TRANSACTION_STATE_TOPIC, TransactionStatus,
-    coordinator_partition,
+    BrokerDetails, BrokerSettings, CommittedOffset, Coordination, Group, GroupDetails, GroupKind,
+    Log, OFFSETS_TOPIC, OngoingTransaction, OpenTransaction, TRANSACTION_STATE_TOPIC,
+    TransactionStatus, coordinator_partition,
 };
 use super::gather::ADDRESSES_MAX;
 use super::judge::{judge, needs_second_round};
 use super::observation::{
-    BrokerEntry, BrokerView, ClusterDetails, PartitionEntry, ProbeRound, RecordRule, TopicAccess, TopicEntry,
-    Visit,
+    BrokerEntry, BrokerView, ClusterDetails, PartitionEntry, ProbeRound, RecordRule, TopicAccess,
+    TopicEntry, Visit,
 };
 use super::*;
 use crate::client_config::SetByName as _;
@@ -29,7 +29,8 @@ fn address(id: i32) -> Address {
     Address::new(&format!("b{id}"), 9092)
 }
 
-/// Broker 1 leads all partitions, and coordinates the group `g`, which has one member, and the transactional id `x`.
+/// Broker 1 leads all partitions, and coordinates the group `g`, which has one member, and the
+/// transactional id `x`.
 fn broker_details(id: i32) -> BrokerDetails {
     let settings = [
         ("offsets.topic.replication.factor", "3"),
@@ -55,11 +56,15 @@ fn broker_details(id: i32) -> BrokerDetails {
     };
     if id == 1 {
         let log = Log { start_offset: Some(10), high_watermark: 20, open_transaction: Ok(None) };
-        details.logs = Ok(["t", OFFSETS_TOPIC].map(|topic| ((topic.to_owned(), 0), Ok(log.clone()))).into());
+        details.logs =
+            Ok(["t", OFFSETS_TOPIC].map(|topic| ((topic.to_owned(), 0), Ok(log.clone()))).into());
         details.transaction = Some(Coordination::Coordinator(TransactionStatus::Available));
         details.groups[0].trial_join = Some(ErrorCode::UNKNOWN_MEMBER_ID);
         details.groups[0].coordination = Coordination::Coordinator(Group {
-            kind: GroupKind::Classic { protocol_type: "consumer".to_owned(), assignor: "sticky".to_owned() },
+            kind: GroupKind::Classic {
+                protocol_type: "consumer".to_owned(),
+                assignor: "sticky".to_owned(),
+            },
             members: 1,
             instance_host: None,
             offsets: Ok([(("t".to_owned(), 0), CommittedOffset::Stable(20))].into()),
@@ -75,17 +80,24 @@ struct Case {
 }
 
 impl Case {
-    /// Three brokers in three racks. The topic `t` and the internal topics have one partition with three replicas, and min.insync.replicas=2.
+    /// Three brokers in three racks. The topic `t` and the internal topics have one partition with
+    /// three replicas, and min.insync.replicas=2.
     fn sound() -> Self {
         let mut view = BrokerView { cluster_id: Some("ours".to_owned()), ..BrokerView::default() };
-        view.brokers.extend(
-            (1..=3).map(|id| (id, BrokerEntry { address: address(id), rack: Some(format!("r{id}")) })),
-        );
-        let partition =
-            PartitionEntry { leader: Some(1), leader_epoch: 5, replicas: vec![1, 2, 3], isr_size: 3 };
+        view.brokers
+            .extend((1..=3).map(|id| {
+                (id, BrokerEntry { address: address(id), rack: Some(format!("r{id}")) })
+            }));
+        let partition = PartitionEntry {
+            leader: Some(1),
+            leader_epoch: 5,
+            replicas: vec![1, 2, 3],
+            isr_size: 3,
+        };
         let topic = TopicEntry { id: Uuid([1; 16]), partitions: [(0, partition)].into() };
         view.topics.extend(
-            ["t", OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC].map(|name| (name.to_owned(), topic.clone())),
+            ["t", OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC]
+                .map(|name| (name.to_owned(), topic.clone())),
         );
         let visit = |id| Visit {
             steps: vec![Step { kind: StepKind::Connection, elapsed: Duration::ZERO }],
@@ -159,7 +171,9 @@ impl Case {
     }
 
     fn group(&mut self) -> &mut Group {
-        let Coordination::Coordinator(group) = &mut self.broker(1).groups[0].coordination else { panic!() };
+        let Coordination::Coordinator(group) = &mut self.broker(1).groups[0].coordination else {
+            panic!()
+        };
         group
     }
 
@@ -172,7 +186,8 @@ impl Case {
         self.broker(1).logs.as_mut().unwrap().get_mut(&(topic.to_owned(), 0)).unwrap()
     }
 
-    /// Opens a transaction whose last record has this age, and that the coordinator does not describe.
+    /// Opens a transaction whose last record has this age, and that the coordinator does not
+    /// describe.
     fn open_transaction(&mut self, topic: &str, seconds: u64) -> &mut Self {
         let last_timestamp = self.setup.started_at - Duration::from_secs(seconds);
         let open = OpenTransaction { producer_id: 7, first_offset: 15, last_timestamp };
@@ -182,10 +197,13 @@ impl Case {
 
     fn describe_transaction(&mut self, seconds: u64) {
         let started_at = self.setup.started_at - Duration::from_secs(seconds);
-        self.broker(2).ongoing.insert(7, OngoingTransaction { transactional_id: "y".to_owned(), started_at });
+        self.broker(2)
+            .ongoing
+            .insert(7, OngoingTransaction { transactional_id: "y".to_owned(), started_at });
     }
 
-    /// Removes an internal topic from the metadata, as the brokers do for a user who may not describe it.
+    /// Removes an internal topic from the metadata, as the brokers do for a user who may not
+    /// describe it.
     fn hide(&mut self, topic: &str) -> &mut Self {
         (1..=3).for_each(|id| drop(self.view(id).topics.remove(topic)));
         self.details().min_isr.remove(topic);
@@ -222,7 +240,11 @@ impl Case {
 
     /// Returns the report if a second round finds the same.
     fn lasting(&self) -> Report {
-        judge(&self.setup, &self.round, needs_second_round(&self.setup, &self.round).then_some(&self.round))
+        judge(
+            &self.setup,
+            &self.round,
+            needs_second_round(&self.setup, &self.round).then_some(&self.round),
+        )
     }
 }
 
@@ -342,7 +364,8 @@ fn doctor_09_coordinator_needs_a_leader_and_enough_replicas() {
 /// The hash of `polygenelubricants` is the smallest 32-bit number, which has no absolute value.
 #[test]
 fn doctor_09_ids_belong_to_the_same_partitions_as_in_kafka() {
-    let partitions = ["test", "my-group", "polygenelubricants"].map(|id| coordinator_partition(id, 50));
+    let partitions =
+        ["test", "my-group", "polygenelubricants"].map(|id| coordinator_partition(id, 50));
     assert_eq!(partitions, [Some(48), Some(12), Some(0)]);
     assert_eq!(coordinator_partition("test", 0), None);
 }
@@ -427,7 +450,8 @@ fn doctor_03_fault_that_may_pass_must_be_seen_twice() {
             (judge(&case.setup, &case.round, Some(&cut)), !is_difference),
             (judge(&case.setup, &sound.round, Some(&case.round)), false),
         ] {
-            let is_skipped = once.skipped.iter().any(|skipped| skipped.reason.contains("only once"));
+            let is_skipped =
+                once.skipped.iter().any(|skipped| skipped.reason.contains("only once"));
             assert_eq!((once.has_fault(), is_skipped), (counts, !counts), "{text}");
         }
     }
@@ -458,14 +482,18 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
     let table: [(Change, &str); 15] = [
         (
             |case| {
-                case.set("acks", "all").details().record_rules =
-                    vec![RecordRule { topic: "t".to_owned(), field: "keys", setting: String::new() }];
+                case.set("acks", "all").details().record_rules = vec![RecordRule {
+                    topic: "t".to_owned(),
+                    field: "keys",
+                    setting: String::new(),
+                }];
             },
             "the keys of records for topic t",
         ),
         (
             |case| {
-                case.set("transactional.id", "x").set_on_brokers("inter.broker.listener.name", "INNER");
+                case.set("transactional.id", "x")
+                    .set_on_brokers("inter.broker.listener.name", "INNER");
                 case.set_on_brokers("advertised.listeners", "OUTER://b1:9092,INNER://kafka:9093");
             },
             "the listener INNER between brokers",
@@ -473,7 +501,10 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
         (|case| _ = case.details().min_isr.remove("t"), "min.insync.replicas of t"),
         (|case| _ = case.hide(OFFSETS_TOPIC), "the in-sync replicas of the coordinator of group g"),
         (
-            |case| case.hide(OFFSETS_TOPIC).broker(1).groups[0].coordination = Coordination::NotCoordinator,
+            |case| {
+                case.hide(OFFSETS_TOPIC).broker(1).groups[0].coordination =
+                    Coordination::NotCoordinator
+            },
             "the coordinator of group g",
         ),
         (
@@ -488,7 +519,10 @@ fn doctor_04_check_without_a_result_is_listed_as_skipped() {
         ),
         (|case| case.details().topics[0] = Err("old".to_owned()), "the permissions on topic t"),
         (|case| case.details().groups.clear(), "the permission on group g"),
-        (|case| case.round.visits[2].identities.clear(), "the id of the broker at b3:9092 (broker 3)"),
+        (
+            |case| case.round.visits[2].identities.clear(),
+            "the id of the broker at b3:9092 (broker 3)",
+        ),
         (|case| case.round.visits[2].view = None, "the address b3:9092 (broker 3)"),
         (|case| case.round.omitted.push(address(4)), "the address b4:9092"),
         (
@@ -514,24 +548,32 @@ fn doctor_07_many_partitions_share_one_short_finding() {
     let case = Case::with(|case| {
         let partition = PartitionEntry { leader: None, ..case.partition(1).clone() };
         for id in 1..=3 {
-            case.topic(id).partitions = (0..10_000).map(|index| (index, partition.clone())).collect();
+            case.topic(id).partitions =
+                (0..10_000).map(|index| (index, partition.clone())).collect();
         }
     });
-    let summaries = Vec::from_iter(case.lasting().findings.into_iter().map(|finding| finding.summary));
-    let expected = "10000 partitions without a leader: t-0, t-1, t-2, t-3, t-4, and 9995 more: replicas on broker 1, 2, 3";
+    let summaries =
+        Vec::from_iter(case.lasting().findings.into_iter().map(|finding| finding.summary));
+    let expected = "10000 partitions without a leader: t-0, t-1, t-2, t-3, t-4, and 9995 more: \
+        replicas on broker 1, 2, 3";
     assert_eq!(summaries, [expected]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn doctor_05_dead_hosts_and_slow_names_take_at_most_10_s() -> Result<()> {
-    /// A host `dns…` has no response from DNS. Other names take as many seconds as their port, and their packets vanish.
+    /// A host `dns…` has no response from DNS. Other names take as many seconds as their port, and
+    /// their packets vanish.
     #[derive(Clone)]
     struct DeadNetwork;
 
     impl Connector for DeadNetwork {
         type Stream = DuplexStream;
 
-        async fn connect(&self, _: milena_protocol::HostPort<'_>, _: SocketAddr) -> io::Result<DuplexStream> {
+        async fn connect(
+            &self,
+            _: milena_protocol::HostPort<'_>,
+            _: SocketAddr,
+        ) -> io::Result<DuplexStream> {
             pending().await
         }
 
@@ -548,12 +590,13 @@ async fn doctor_05_dead_hosts_and_slow_names_take_at_most_10_s() -> Result<()> {
         }
     }
 
-    let hosts =
-        (0..1_000).map(|number| format!("{}{number}:3", if number % 2 == 0 { "dns" } else { "dead" }));
+    let hosts = (0..1_000)
+        .map(|number| format!("{}{number}:3", if number % 2 == 0 { "dns" } else { "dead" }));
     let doctor = Doctor::new(Vec::from_iter(hosts).join(","));
     let (clients, _) = doctor.settings.clone().finish()?;
     let started_at = Instant::now();
-    let report = doctor.examine(clients, ChannelBuilder::plaintext(DeadNetwork), started_at).await?;
+    let report =
+        doctor.examine(clients, ChannelBuilder::plaintext(DeadNetwork), started_at).await?;
     assert!(started_at.elapsed() <= DEFAULT_TIMEOUT);
     assert_eq!(
         codes(&report),
@@ -568,6 +611,7 @@ async fn doctor_05_dead_hosts_and_slow_names_take_at_most_10_s() -> Result<()> {
 fn doctor_04_step_that_the_deadline_cuts_is_not_silent() {
     let (now, second) = (Instant::now(), Duration::from_secs(1));
     let limits = Limits { step_timeout: 4 * second, deadline: now + 9 * second };
-    let is_silent = |start: u32| limits.expire(StepKind::Name, now + start * second).into_failure().is_some();
+    let is_silent =
+        |start: u32| limits.expire(StepKind::Name, now + start * second).into_failure().is_some();
     assert_eq!([0, 6, 7, 10].map(is_silent), [true, true, false, false]);
 }

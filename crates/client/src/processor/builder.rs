@@ -26,7 +26,8 @@ const WAITING_RECORDS_MIN: usize = 1_000;
 const WAITING_BYTES: usize = 16 << 20;
 
 impl GroupConsumer {
-    /// Runs a handler for each record, concurrently and in this order. Needs the feature `processor`.
+    /// Runs a handler for each record, concurrently and in this order. Needs the feature
+    /// `processor`.
     ///
     /// ```no_run
     /// # async fn charge(_: &milena::ConsumerRecord) -> std::io::Result<()> { Ok(()) }
@@ -59,8 +60,9 @@ impl GroupConsumer {
 
 /// Runs a handler for each record of a [`GroupConsumer`], made by [`GroupConsumer::process`].
 ///
-/// No commit moves past a record until its handler has succeeded, or its dead letter is acknowledged. That holds with and without
-/// auto-commit. After a crash, records are redelivered: a handler must be able to repeat its work.
+/// No commit moves past a record until its handler has succeeded, or its dead letter is
+/// acknowledged. That holds with and without auto-commit. After a crash, records are redelivered: a
+/// handler must be able to repeat its work.
 ///
 /// ```no_run
 /// # async fn upsert(_: &str) -> std::io::Result<()> { Ok(()) }
@@ -84,18 +86,21 @@ impl GroupConsumer {
 ///
 /// # The circuit breaker
 ///
-/// When 20 calls in a row have failed because of a dependency, the circuit breaker opens, and only one call starts every 250 ms, for all
-/// partitions together. These calls alternate between retries and the oldest records that have not been tried. The breaker closes as soon
-/// as a call succeeds, or a record that ran into the outage gets past it and fails for another reason. A record that succeeds without
-/// `dependency` or the producer, for example because the handler skips it, does not count while others wait for a retry.
+/// When 20 calls in a row have failed because of a dependency, the circuit breaker opens, and only
+/// one call starts every 250 ms, for all partitions together. These calls alternate between retries
+/// and the oldest records that have not been tried. The breaker closes as soon as a call succeeds,
+/// or a record that ran into the outage gets past it and fails for another reason. A record that
+/// succeeds without `dependency` or the producer, for example because the handler skips it, does
+/// not count while others wait for a retry.
 ///
 /// # Fairness between partitions
 ///
-/// The concurrency is a number of slots for handlers. Free slots go to the partitions in turn, starting with those that have the fewest
-/// running handlers, and retries may use only half of the slots while new records are waiting. So hanging calls delay a healthy partition
-/// by at most about one `handler_timeout`, provided that the concurrency is more than twice the number of partitions that hang, and that
-/// the circuit breaker stays closed. Handlers that wait for the producer keep their slots, so one output partition without a leader can
-/// stall the whole processor.
+/// The concurrency is a number of slots for handlers. Free slots go to the partitions in turn,
+/// starting with those that have the fewest running handlers, and retries may use only half of the
+/// slots while new records are waiting. So hanging calls delay a healthy partition by at most about
+/// one `handler_timeout`, provided that the concurrency is more than twice the number of partitions
+/// that hang, and that the circuit breaker stays closed. Handlers that wait for the producer keep
+/// their slots, so one output partition without a leader can stall the whole processor.
 #[derive(Debug)]
 #[must_use = "a processor does nothing until it is run"]
 pub struct Processor {
@@ -108,9 +113,10 @@ pub struct Processor {
 }
 
 impl Processor {
-    /// Returns a handle that can pause, seek and close from other tasks, and whose [`status`](GroupControl::status) answers probes. Its
-    /// metrics include those of the processor. A pause or a seek affects only the records that are not polled yet. It has no methods
-    /// that commit:
+    /// Returns a handle that can pause, seek and close from other tasks, and whose
+    /// [`status`](GroupControl::status) answers probes. Its metrics include those of the processor.
+    /// A pause or a seek affects only the records that are not polled yet. It has no methods that
+    /// commit:
     ///
     /// ```compile_fail,E0599
     /// fn skip(processor: milena::processor::Processor, record: milena::ConsumerRecord) {
@@ -121,17 +127,19 @@ impl Processor {
         self.consumer.control().without_commits()
     }
 
-    /// Sets how many handlers run at the same time, for all partitions together (100). A record that waits for a retry does not count.
+    /// Sets how many handlers run at the same time, for all partitions together (100). A record
+    /// that waits for a retry does not count.
     pub fn concurrency(mut self, handlers: usize) -> Self {
         self.concurrency = handlers;
         self
     }
 
-    /// Sets how often a record is tried. The default is 5 attempts, with a backoff that starts at 100 ms. Later records with the same key
-    /// wait meanwhile.
+    /// Sets how often a record is tried. The default is 5 attempts, with a backoff that starts at
+    /// 100 ms. Later records with the same key wait meanwhile.
     ///
-    /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses the same backoff, capped at 2 s. After 20
-    /// such failures in a row, the circuit breaker lets only four calls start each second, until one succeeds.
+    /// The failure of a [`dependency`](crate::dependency()) does not count as an attempt. It uses
+    /// the same backoff, capped at 2 s. After 20 such failures in a row, the circuit breaker lets
+    /// only four calls start each second, until one succeeds.
     pub fn retry(mut self, backoff: Backoff) -> Self {
         self.settings.retry = backoff;
         self
@@ -139,72 +147,89 @@ impl Processor {
 
     /// Drops the future of a handler after this time, and counts that as a failed attempt.
     ///
-    /// Without this setting, a call is cancelled when it has lasted for max.poll.interval.ms. It is then retried as in an outage, without
-    /// using up an attempt, and the processor counts as [stuck](super::ProcessorState::Stuck).
+    /// Without this setting, a call is cancelled when it has lasted for max.poll.interval.ms. It is
+    /// then retried as in an outage, without using up an attempt, and the processor counts as
+    /// [stuck](super::ProcessorState::Stuck).
     ///
-    /// Only a timeout in the handler's own work counts as an attempt. Time spent waiting for a [`dependency`](crate::dependency()) or a
-    /// schema registry is measured by a second clock with the same limit. When that clock runs out, the record is retried without using up
-    /// an attempt. Each answer from the dependency resets the second clock. Both clocks stop while the handler waits for a
-    /// [`Producer`], which has its own timeouts, and while other handlers block the thread.
+    /// Only a timeout in the handler's own work counts as an attempt. Time spent waiting for a
+    /// [`dependency`](crate::dependency()) or a schema registry is measured by a second clock with
+    /// the same limit. When that clock runs out, the record is retried without using up an attempt.
+    /// Each answer from the dependency resets the second clock. Both clocks stop while the handler
+    /// waits for a [`Producer`], which has its own timeouts, and while other handlers block the
+    /// thread.
     ///
-    /// Work that the handler has spawned or sent continues. It can then end after the retry, and after later records of its key.
+    /// Work that the handler has spawned or sent continues. It can then end after the retry, and
+    /// after later records of its key.
     ///
-    /// Because each answer resets the second clock, the timeout does not reliably end a handler that loops forever over successful calls.
-    /// Such a call causes warnings, and makes the processor count as stuck after max.poll.interval.ms.
+    /// Because each answer resets the second clock, the timeout does not reliably end a handler
+    /// that loops forever over successful calls. Such a call causes warnings, and makes the
+    /// processor count as stuck after max.poll.interval.ms.
     pub fn handler_timeout(mut self, timeout: Duration) -> Self {
         self.settings.handler_timeout = Some(timeout);
         self
     }
 
-    /// Writes records whose retries are exhausted to this topic. Without a dead-letter topic, such a record ends the run.
+    /// Writes records whose retries are exhausted to this topic. Without a dead-letter topic, such
+    /// a record ends the run.
     ///
-    /// A dead letter has the key, value and headers of its record, a new timestamp, and the headers `__dlq.errors.topic`, `.partition`,
-    /// `.offset`, `.group`, `.delivery.count` and `.message`, like those of Kafka's share groups. `.copy` marks it as a whole record for
-    /// `milena replay`. While it cannot be written, later records with the same key wait. The producer's `max.request.size` does not apply
-    /// to it, but the topic's `max.message.bytes` does.
+    /// A dead letter has the key, value and headers of its record, a new timestamp, and the headers
+    /// `__dlq.errors.topic`, `.partition`, `.offset`, `.group`, `.delivery.count` and `.message`,
+    /// like those of Kafka's share groups. `.copy` marks it as a whole record for `milena replay`.
+    /// While it cannot be written, later records with the same key wait. The producer's
+    /// `max.request.size` does not apply to it, but the topic's `max.message.bytes` does.
     ///
-    /// Before the consumer joins its group, the processor asks the brokers whether the topic exists and may be written, which creates it if
-    /// they create topics on demand. If they say no, the run ends with that error. A dead letter that is refused later is retried with a
-    /// backoff, and the [status](GroupControl::status) shows it.
+    /// Before the consumer joins its group, the processor asks the brokers whether the topic exists
+    /// and may be written, which creates it if they create topics on demand. If they say no, the
+    /// run ends with that error. A dead letter that is refused later is retried with a backoff, and
+    /// the [status](GroupControl::status) shows it.
     pub fn dead_letter(mut self, producer: &Producer, topic: &str) -> Self {
         self.settings.dead_letters = Some(DeadLetterTopic::new(producer, topic));
         self
     }
 
-    /// Sets how many records may become dead letters without a successful call in between (100). `None` turns the limit off.
+    /// Sets how many records may become dead letters without a successful call in between (100).
+    /// `None` turns the limit off.
     ///
-    /// If every record fails, the cause is usually a changed table, a bug, or a call outside of [`dependency`](crate::dependency()). So at
-    /// this limit, all further failures count as an outage: their records are kept and retried, and the processor is not
-    /// [ready](super::ProcessorStatus::is_ready) until a call succeeds. If the records are really bad, restart the service or raise the limit.
+    /// If every record fails, the cause is usually a changed table, a bug, or a call outside of
+    /// [`dependency`](crate::dependency()). So at this limit, all further failures count as an
+    /// outage: their records are kept and retried, and the processor is not
+    /// [ready](super::ProcessorStatus::is_ready) until a call succeeds. If the records are really
+    /// bad, restart the service or raise the limit.
     pub fn max_dead_letters_in_a_row(mut self, limit: impl Into<Option<u32>>) -> Self {
         self.settings.max_dead_letters_in_a_row = limit.into();
         self
     }
 
-    /// Sets how many records of a partition may wait until the partition pauses (10 times the concurrency, at least 1,000).
+    /// Sets how many records of a partition may wait until the partition pauses (10 times the
+    /// concurrency, at least 1,000).
     ///
-    /// A record waits until it and all earlier ones of its partition are finished, because no commit can cover it before. So this also limits
-    /// how many finished records are redelivered if a slow record misses the [`drain_timeout`](Self::drain_timeout).
+    /// A record waits until it and all earlier ones of its partition are finished, because no
+    /// commit can cover it before. So this also limits how many finished records are redelivered if
+    /// a slow record misses the [`drain_timeout`](Self::drain_timeout).
     ///
-    /// It also bounds the concurrency if the records of each key come in bursts, as with change data capture. With 20 records in a row for
-    /// each key, 1,000 waiting records have only 50 keys, so at most 50 handlers run for that partition.
+    /// It also bounds the concurrency if the records of each key come in bursts, as with change
+    /// data capture. With 20 records in a row for each key, 1,000 waiting records have only 50
+    /// keys, so at most 50 handlers run for that partition.
     pub fn max_waiting_records(mut self, records: usize) -> Self {
         self.waiting_records = Some(records);
         self
     }
 
-    /// Sets the size of a partition's unfinished keys, values and headers at which the partition pauses (16 MiB).
+    /// Sets the size of a partition's unfinished keys, values and headers at which the partition
+    /// pauses (16 MiB).
     pub fn max_waiting_bytes(mut self, bytes: usize) -> Self {
         self.waiting_bytes = bytes;
         self
     }
 
-    /// Sets how long a rebalance or a shutdown waits for work in progress (10 s by default). That includes every record up to the highest
-    /// offset that has started. Then their handlers are dropped. The time can be at most a third of max.poll.interval.ms, which is the
-    /// rebalance timeout.
+    /// Sets how long a rebalance or a shutdown waits for work in progress (10 s by default). That
+    /// includes every record up to the highest offset that has started. Then their handlers are
+    /// dropped. The time can be at most a third of max.poll.interval.ms, which is the rebalance
+    /// timeout.
     ///
-    /// The records of a key run one after the other, so a long queue for one key may not finish in time. Its unfinished records and all
-    /// later ones of the partition are then redelivered, and a warning says how many that concerns.
+    /// The records of a key run one after the other, so a long queue for one key may not finish in
+    /// time. Its unfinished records and all later ones of the partition are then redelivered, and a
+    /// warning says how many that concerns.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.settings.drain_timeout = Some(timeout);
         self
@@ -229,31 +254,39 @@ impl Processor {
         self.run_until(pending::<()>(), handler).await
     }
 
-    /// Calls the handler for each record until `shutdown` completes. Then finishes the started work, commits, and closes the consumer.
+    /// Calls the handler for each record until `shutdown` completes. Then finishes the started
+    /// work, commits, and closes the consumer.
     ///
-    /// The handler is a closure that returns a future, such as `async |record| ...` or `|record| service.handle(record)`. That future can
-    /// borrow from the caller, but not from the closure itself. So a closure that owns an `Arc` clones it into an `async move` block.
+    /// The handler is a closure that returns a future, such as `async |record| ...` or
+    /// `|record| service.handle(record)`. That future can borrow from the caller, but not from the
+    /// closure itself. So a closure that owns an `Arc` clones it into an `async move` block.
     ///
-    /// All handlers run within this future, on any executor. They share one thread, so a handler that blocks or computes for long must pass
-    /// that work to another one, for example with `spawn_blocking`. If this future does not run for max.poll.interval.ms, the consumer leaves
+    /// All handlers run within this future, on any executor. They share one thread, so a handler
+    /// that blocks or computes for long must pass that work to another one, for example with
+    /// `spawn_blocking`. If this future does not run for max.poll.interval.ms, the consumer leaves
     /// its group. When it runs again, it cancels its calls and rejoins.
     ///
-    /// A handler that panics has failed, and is retried. A handler is dropped at its timeout, at the end of the
-    /// [`drain_timeout`](Self::drain_timeout), and when its partition is lost.
+    /// A handler that panics has failed, and is retried. A handler is dropped at its timeout, at
+    /// the end of the [`drain_timeout`](Self::drain_timeout), and when its partition is lost.
     ///
-    /// If this future is dropped, or the consumer is [closed](crate::consumer::GroupControl::close), all handlers are dropped at once.
-    /// Their records are redelivered.
+    /// If this future is dropped, or the consumer is
+    /// [closed](crate::consumer::GroupControl::close), all handlers are dropped at once. Their
+    /// records are redelivered.
     ///
     /// # Errors
     /// After each error, the processor first shuts down as usual.
     ///
-    /// - The [dead-letter topic](Self::dead_letter) does not exist at the start, or may not be written.
-    /// - A record's retries are exhausted, and there is no dead-letter topic, or its producer is closed or has had a fatal error.
-    ///   [`Error::topic`](crate::Error::topic), [`Error::partition`](crate::Error::partition) and [`Error::offset`](crate::Error::offset)
+    /// - The [dead-letter topic](Self::dead_letter) does not exist at the start, or may not be
+    ///   written.
+    /// - A record's retries are exhausted, and there is no dead-letter topic, or its producer is
+    ///   closed or has had a fatal error. [`Error::topic`](crate::Error::topic),
+    ///   [`Error::partition`](crate::Error::partition) and [`Error::offset`](crate::Error::offset)
     ///   name the record. The next run begins with it.
     /// - An error of [`GroupConsumer::poll`], or of a commit that no retry can help.
-    /// - [`ErrorKind::Timeout`](crate::ErrorKind::Timeout): the coordinator has not confirmed the last commit.
-    /// - [`ErrorKind::Config`](crate::ErrorKind::Config): a setting is invalid, or the consumer has a rebalance listener.
+    /// - [`ErrorKind::Timeout`](crate::ErrorKind::Timeout): the coordinator has not confirmed the
+    ///   last commit.
+    /// - [`ErrorKind::Config`](crate::ErrorKind::Config): a setting is invalid, or the consumer has
+    ///   a rebalance listener.
     pub async fn run_until<F>(
         self,
         shutdown: impl Future,
@@ -272,7 +305,8 @@ impl Processor {
         #[cfg(feature = "opentelemetry")]
         let spans = super::span::HandlerSpans::new(&control);
         let start = move |task| {
-            // The handler is called here and not in the future, because several of these futures exist at the same time.
+            // The handler is called here and not in the future, because several of these futures
+            // exist at the same time.
             let started = match task {
                 #[cfg(feature = "opentelemetry")]
                 Task::Handle(record) => {
@@ -291,7 +325,9 @@ impl Processor {
                         TaskOutcome::Handled(span.around(handler::finish(future)).await)
                     }
                     #[cfg(not(feature = "opentelemetry"))]
-                    StartedTask::Call(future) => TaskOutcome::Handled(handler::finish(future).await),
+                    StartedTask::Call(future) => {
+                        TaskOutcome::Handled(handler::finish(future).await)
+                    }
                     StartedTask::WriteDeadLetter(letter) => {
                         TaskOutcome::Written(settings.write_dead_letter(&letter, group_id).await)
                     }
@@ -300,14 +336,17 @@ impl Processor {
         };
 
         let mut partitions = self.consumer.into_partitions();
-        let result = Run::new(scheduler, settings.readers(&mut partitions)).run(shutdown, start).await;
+        let result =
+            Run::new(scheduler, settings.readers(&mut partitions)).run(shutdown, start).await;
         settings::close(partitions, &result).await;
         result
     }
 
     fn rules(&self) -> Result<Rules> {
-        let default_records = self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
-        let (records, bytes) = (self.waiting_records.unwrap_or(default_records), self.waiting_bytes);
+        let default_records =
+            self.concurrency.saturating_mul(WAITING_PER_HANDLER).max(WAITING_RECORDS_MIN);
+        let (records, bytes) =
+            (self.waiting_records.unwrap_or(default_records), self.waiting_bytes);
         let limits = [
             ("concurrency", self.concurrency),
             ("max_waiting_records", records),

@@ -8,7 +8,8 @@ use crate::consumer::records::ConsumerRecord;
 use crate::error::{ErrorCode, Result};
 use crate::producer::client::Producer;
 
-/// Error messages are truncated to this size, so that they cannot make a dead letter too large for its topic.
+/// Error messages are truncated to this size, so that they cannot make a dead letter too large for
+/// its topic.
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug)]
@@ -29,10 +30,13 @@ impl DeadLetterTopic {
         Self { producer: producer.without_record_size_limit(), name: name.into() }
     }
 
-    /// Returns an error if the brokers say that the topic does not exist, or that the producer may not write to it.
+    /// Returns an error if the brokers say that the topic does not exist, or that the producer may
+    /// not write to it.
     pub(super) async fn check(&self) -> Result<()> {
         let checked = self.producer.shared.check_writable(&self.name).await;
-        checked.map_err(|error| error.context(format!("cannot use the dead-letter topic `{}`", self.name)))
+        checked.map_err(|error| {
+            error.context(format!("cannot use the dead-letter topic `{}`", self.name))
+        })
     }
 
     /// Writes a dead letter, and waits for its acknowledgement.
@@ -46,20 +50,29 @@ impl DeadLetterTopic {
             Header::new("__dlq.errors.offset", &offset),
             Header::new("__dlq.errors.group", group_id),
             Header::new("__dlq.errors.delivery.count", &attempts),
-            Header::new("__dlq.errors.message", &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]),
-            // Tells `milena replay` that this is the whole record. A broker's dead letter lacks the record's headers.
+            Header::new(
+                "__dlq.errors.message",
+                &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)],
+            ),
+            // Tells `milena replay` that this is the whole record. A broker's dead letter lacks the
+            // record's headers.
             Header::new("__dlq.errors.copy", "complete"),
         ];
-        // Give the dead letter a new timestamp. With the old one, retention could delete it immediately.
-        let copy = Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
+        // Give the dead letter a new timestamp. With the old one, retention could delete it
+        // immediately.
+        let copy =
+            Record { timestamp: None, ..Record::from(record) }.topic(&self.name).headers(&headers);
         let queued = self.producer.send(copy);
-        // The dead letter stays in the trace of its record, even if the processor runs in another one.
+        // The dead letter stays in the trace of its record, even if the processor runs in another
+        // one.
         #[cfg(feature = "opentelemetry")]
-        let queued = opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
+        let queued =
+            opentelemetry::context::FutureExt::with_context(queued, opentelemetry::Context::new());
         match queued.await?.await {
             Err(error) if error.code() == Some(ErrorCode::MESSAGE_TOO_LARGE) => {
                 let size = copy.batch_size_upper_bound();
-                Err(error.context(format!("raise `max.message.bytes` of that topic to at least {size}")))
+                Err(error
+                    .context(format!("raise `max.message.bytes` of that topic to at least {size}")))
             }
             written => written.map(drop),
         }

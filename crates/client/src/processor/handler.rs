@@ -21,10 +21,12 @@ use crate::error::{BoxError, Error, ErrorKind};
 
 /// Why a handler has failed, and whether a retry can help.
 ///
-/// `?` converts any error to one that is retried. For a record that can never succeed, use [`permanent`](Self::permanent). The error of a
-/// [`dependency`](crate::dependency()) or of a schema registry that is down does not use up an attempt, even if you call it permanent. Nor
-/// does an [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent. The error of a producer that is
-/// closed, or that has had a [fatal](Error::is_fatal) error, ends the run, because every other record would fail too.
+/// `?` converts any error to one that is retried. For a record that can never succeed, use
+/// [`permanent`](Self::permanent). The error of a [`dependency`](crate::dependency()) or of a
+/// schema registry that is down does not use up an attempt, even if you call it permanent. Nor does
+/// an [`Error`] of the kind `Timeout`, `Unreachable` or `BufferFull`, unless you call it permanent.
+/// The error of a producer that is closed, or that has had a [fatal](Error::is_fatal) error, ends
+/// the run, because every other record would fail too.
 ///
 /// ```
 /// use milena::ConsumerRecord;
@@ -52,17 +54,19 @@ impl HandlerError {
 
     /// Creates an error after which the handler is not called again for this record.
     ///
-    /// Only this error and [`bad_record`](Self::bad_record) blame a record when they are returned from within a
-    /// [`dependency`](crate::dependency()).
+    /// Only this error and [`bad_record`](Self::bad_record) blame a record when they are returned
+    /// from within a [`dependency`](crate::dependency()).
     pub fn permanent(cause: impl Into<BoxError>) -> Self {
         Self::new(cause.into(), FailureOrigin::Record)
     }
 
-    /// Creates a [permanent](Self::permanent) error that names the bad record of a batch, so that it need not be found by halving.
+    /// Creates a [permanent](Self::permanent) error that names the bad record of a batch, so that
+    /// it need not be found by halving.
     ///
-    /// The error finishes no other record. The handler gets the records before the bad one again, then the bad one alone, which becomes a
-    /// dead letter if it fails again, and then the rest. So validate a whole batch before you write any of it. If the record is not in the
-    /// batch, the batch is halved. In a handler for single records, this is the same as `permanent`.
+    /// The error finishes no other record. The handler gets the records before the bad one again,
+    /// then the bad one alone, which becomes a dead letter if it fails again, and then the rest. So
+    /// validate a whole batch before you write any of it. If the record is not in the batch, the
+    /// batch is halved. In a handler for single records, this is the same as `permanent`.
     ///
     /// ```
     /// # async fn archive(_: &[&str]) -> std::io::Result<()> { Ok(()) }
@@ -115,7 +119,8 @@ impl HandlerError {
 
     /// Returns the index of the record that this error blames, if it names one of these.
     pub(super) fn find_bad_record(&self, records: &[ConsumerRecord]) -> Option<usize> {
-        let RecordName { partition, offset } = self.named.as_deref().filter(|_| self.is_permanent())?;
+        let RecordName { partition, offset } =
+            self.named.as_deref().filter(|_| self.is_permanent())?;
         records.iter().position(|record| {
             record.offset == *offset
                 && record.partition == partition.partition
@@ -146,7 +151,8 @@ fn with_sources<'a>(
     std::iter::successors(Some(error), |&error| error.source())
 }
 
-/// Whether the error, or one of its sources, comes from a client that has given up waiting for the brokers.
+/// Whether the error, or one of its sources, comes from a client that has given up waiting for the
+/// brokers.
 fn is_kafka_down(error: &(dyn StdError + 'static)) -> bool {
     with_sources(error).filter_map(<dyn StdError>::downcast_ref::<Error>).any(|error| {
         matches!(error.kind(), ErrorKind::Timeout | ErrorKind::Unreachable | ErrorKind::BufferFull)
@@ -175,10 +181,12 @@ impl fmt::Display for HandlerError {
 
 /// Calls a handler's closure, and returns its future for [`finish`]. A panic becomes an error.
 pub(super) fn start<I, F>(handler: &mut impl FnMut(I) -> F, input: I) -> Result<F, HandlerError> {
-    catch_unwind(AssertUnwindSafe(|| handler(input))).map_err(|panic| HandlerError::of_panic(&*panic))
+    catch_unwind(AssertUnwindSafe(|| handler(input)))
+        .map_err(|panic| HandlerError::of_panic(&*panic))
 }
 
-/// Awaits the future of a handler. A panic becomes an error, also if it occurs when the completed future is dropped.
+/// Awaits the future of a handler. A panic becomes an error, also if it occurs when the completed
+/// future is dropped.
 pub(super) async fn finish(
     started: Result<impl Future<Output = Result<(), HandlerError>>, HandlerError>,
 ) -> Result<(), HandlerError> {

@@ -1,21 +1,27 @@
 //! [`HandlerTimer`]: decides when a handler times out, and whether its record is to blame.
 //!
-//! A handler has two clocks, and is dropped when one of them reaches the `handler_timeout`. One runs during its own work, and only that
-//! one uses an attempt. The other runs during its calls to dependencies.
+//! A handler has two clocks, and is dropped when one of them reaches the `handler_timeout`. One
+//! runs during its own work, and only that one uses an attempt. The other runs during its calls to
+//! dependencies.
 //!
-//! Each answer resets the dependency's clock, so the timeout applies to each call. Suppose that it is 1 s, and a record needs five calls of
-//! 300 ms. If their sum counted, every try would be dropped as an outage, and the record would never finish.
+//! Each answer resets the dependency's clock, so the timeout applies to each call. Suppose that it
+//! is 1 s, and a record needs five calls of 300 ms. If their sum counted, every try would be
+//! dropped as an outage, and the record would never finish.
 //!
-//! Without a `handler_timeout`, a single clock measures the whole call, and its limit is max.poll.interval.ms. A plain poll loop would leave
-//! its group at that time. The user has not said what is too long for a record, so this timeout never blames one.
+//! Without a `handler_timeout`, a single clock measures the whole call, and its limit is
+//! max.poll.interval.ms. A plain poll loop would leave its group at that time. The user has not
+//! said what is too long for a record, so this timeout never blames one.
 //!
 //! Two kinds of time do not count on any clock:
 //!
-//! - The wait for Milena's producer. Dropping the handler would not take its record out of the producer's buffer, so each retry would
-//!   add one more copy. The producer ends the wait itself, after `max.block.ms` or `delivery.timeout.ms`.
-//! - The time in which other handlers block the thread. If 100 handlers block it for 20 ms each, each `await` of each of them takes 2 s.
-//!   Every poll counts, because 1,000 polls of 100 µs are as bad as five of 20 ms. A thread that is always busy would then never time a
-//!   handler out, so this allowance ends once the processor has made so many turns that it cannot have overlooked the handler.
+//! - The wait for Milena's producer. Dropping the handler would not take its record out of the
+//!   producer's buffer, so each retry would add one more copy. The producer ends the wait itself,
+//!   after `max.block.ms` or `delivery.timeout.ms`.
+//! - The time in which other handlers block the thread. If 100 handlers block it for 20 ms each,
+//!   each `await` of each of them takes 2 s. Every poll counts, because 1,000 polls of 100 µs are
+//!   as bad as five of 20 ms. A thread that is always busy would then never time a handler out, so
+//!   this allowance ends once the processor has made so many turns that it cannot have overlooked
+//!   the handler.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -26,18 +32,22 @@ use milena_core::time::Instant;
 use super::handler::HandlerError;
 use crate::dependency::{CallEnd, WaitCause};
 
-/// A poll that takes this long counts as blocking the thread. A shorter one is ordinary work, and causes no warning.
+/// A poll that takes this long counts as blocking the thread. A shorter one is ordinary work, and
+/// causes no warning.
 const BLOCKING_POLL: Duration = Duration::from_micros(50);
-/// How many turns per handler slot may pass before a busy thread no longer explains a handler's silence. Handlers are polled in the order
-/// in which they were woken, so one turn per slot reaches all of them. The extra turns allow for a handler that waits for other handlers,
-/// for example for a lock.
+/// How many turns per handler slot may pass before a busy thread no longer explains a handler's
+/// silence. Handlers are polled in the order in which they were woken, so one turn per slot reaches
+/// all of them. The extra turns allow for a handler that waits for other handlers, for example for
+/// a lock.
 const SILENT_TURNS_PER_SLOT: u64 = 10;
-/// The minimum number of such turns. An executor may run many turns before it looks at its timers and sockets: tokio runs 61.
+/// The minimum number of such turns. An executor may run many turns before it looks at its timers
+/// and sockets: tokio runs 61.
 const SILENT_TURNS_MIN: u64 = 500;
 /// A warning is logged if handlers block the thread for half of this time.
 const WARNING_WINDOW: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
-/// If a timeout is noticed later than this, the thread was held up. The executor then gets this time to notice what has arrived meanwhile.
+/// If a timeout is noticed later than this, the thread was held up. The executor then gets this
+/// time to notice what has arrived meanwhile.
 const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 
 /// The time for which handlers have blocked the processor's thread.
@@ -45,7 +55,8 @@ const TIMEOUT_GRACE: Duration = Duration::from_millis(10);
 pub(super) struct BlockedTime {
     total: Duration,
     turns: u64,
-    /// A handler that is not woken in this many turns is stuck for some reason other than the busy thread.
+    /// A handler that is not woken in this many turns is stuck for some reason other than the busy
+    /// thread.
     silent_turns_max: u64,
     in_window: Duration,
     window_ends_at: Instant,
@@ -90,8 +101,9 @@ impl BlockedTime {
         if self.in_window >= WARNING_WINDOW / 2 && poll.end >= self.next_warning_at {
             self.next_warning_at = poll.end + WARNING_INTERVAL;
             tracing::warn!(
-                "handlers block the processor's thread, most recently for {time:?}, and all other handlers wait meanwhile: move \
-                 blocking calls and long computations to `spawn_blocking`"
+                "handlers block the processor's thread, most recently for {time:?}, and all other \
+                 handlers wait meanwhile: move blocking calls and long computations to \
+                 `spawn_blocking`"
             );
         }
     }
@@ -134,7 +146,8 @@ impl HandlerTimer {
         waits_for: WaitCause,
         blocked: &mut BlockedTime,
     ) {
-        // If a call begins or ends within a poll, either that call or the handler may have blocked the thread. So neither is charged.
+        // If a call begins or ends within a poll, either that call or the handler may have blocked
+        // the thread. So neither is charged.
         let is_poll_charged = call_end.is_none() && waits_for == self.waits_for;
         let counts_until = if is_poll_charged { poll.end } else { poll.start };
         let time = counts_until - self.counts_from(blocked).min(poll.start);
@@ -157,7 +170,12 @@ impl HandlerTimer {
     }
 
     /// Makes the whole current wait count if the blocked thread can no longer explain it.
-    pub(super) fn check_silence(&mut self, limits: CallLimits, blocked: &BlockedTime, now: Instant) {
+    pub(super) fn check_silence(
+        &mut self,
+        limits: CallLimits,
+        blocked: &BlockedTime,
+        now: Instant,
+    ) {
         if now >= self.polled_at + timeout_of(limits) {
             let silent_turns = blocked.turns - *self.silent_since_turn.get_or_insert(blocked.turns);
             if silent_turns >= blocked.silent_turns_max {
@@ -166,7 +184,8 @@ impl HandlerTimer {
         }
     }
 
-    /// Returns the start of the current wait, moved by the time for which other handlers have blocked the thread since.
+    /// Returns the start of the current wait, moved by the time for which other handlers have
+    /// blocked the thread since.
     fn counts_from(&self, blocked: &BlockedTime) -> Instant {
         self.polled_at + blocked.total.saturating_sub(self.blocked_before)
     }
@@ -193,8 +212,9 @@ impl HandlerTimer {
     pub(super) fn timeout_error(&self, limits: CallLimits) -> HandlerError {
         let Some(timeout) = limits.handler_timeout else {
             return HandlerError::stalled(format!(
-                "the handler was cancelled, because it had not returned within max.poll.interval.ms ({:?}), and will be retried. Set a \
-                 `handler_timeout` to end such calls sooner, or raise max.poll.interval.ms if they need this time",
+                "the handler was cancelled, because it had not returned within \
+                 max.poll.interval.ms ({:?}), and will be retried. Set a `handler_timeout` to end \
+                 such calls sooner, or raise max.poll.interval.ms if they need this time",
                 limits.max_poll_interval
             ));
         };

@@ -1,13 +1,16 @@
-//! Runs a handler for each record of a group: concurrently, in order for each key, with retries and dead letters.
+//! Runs a handler for each record of a group: concurrently, in order for each key, with retries and
+//! dead letters.
 //!
-//! Needs the feature `processor`. Start with [`GroupConsumer::process`](crate::GroupConsumer::process), or with
-//! [`GroupConsumer::process_batches`](crate::GroupConsumer::process_batches) for a handler that takes many records at once. A program that
-//! runs its work in another way can use the [`OffsetTracker`] alone. Java: Spring Kafka's listener container, Confluent's parallel
-//! consumer.
+//! Needs the feature `processor`. Start with
+//! [`GroupConsumer::process`](crate::GroupConsumer::process), or with
+//! [`GroupConsumer::process_batches`](crate::GroupConsumer::process_batches) for a handler that
+//! takes many records at once. A program that runs its work in another way can use the
+//! [`OffsetTracker`] alone. Java: Spring Kafka's listener container, Confluent's parallel consumer.
 
-// `Scheduler` makes all decisions, and has no clock and no futures. `Run` passes events to it, and carries out its actions with the
-// consumer's `Readers`. An `OffsetWindow` decides which offset of a partition may be committed. The `ReadyQueue`
-// chooses the record for a free slot, as far as the `CircuitBreaker` allows, and a `HandlerTimer` decides who is to blame for a timeout.
+// `Scheduler` makes all decisions, and has no clock and no futures. `Run` passes events to it, and
+// carries out its actions with the consumer's `Readers`. An `OffsetWindow` decides which offset of
+// a partition may be committed. The `ReadyQueue` chooses the record for a free slot, as far as the
+// `CircuitBreaker` allows, and a `HandlerTimer` decides who is to blame for a timeout.
 
 mod batches;
 mod builder;

@@ -9,9 +9,11 @@ use crate::error::{Error, Result};
 
 static NEXT_TRACKER_ID: AtomicU64 = AtomicU64::new(0);
 
-/// Reads a partition whose records are finished in any order. No commit, including an auto-commit, moves past an unfinished record.
+/// Reads a partition whose records are finished in any order. No commit, including an auto-commit,
+/// moves past an unfinished record.
 ///
-/// It is for programs that cannot use a [`Processor`](super::Processor), for example because they have a pool of workers of their own.
+/// It is for programs that cannot use a [`Processor`](super::Processor), for example because they
+/// have a pool of workers of their own.
 ///
 /// ```no_run
 /// # async fn work(_: milena::ConsumerRecord) {}
@@ -61,14 +63,16 @@ impl OffsetTracker {
     /// Takes a reader that has not polled yet.
     ///
     /// # Errors
-    /// The consumer lacks `enable.auto.offset.store=false`, so its polls would mark unfinished records as handled.
+    /// The consumer lacks `enable.auto.offset.store=false`, so its polls would mark unfinished
+    /// records as handled.
     pub fn new(reader: PartitionReader) -> Result<Self> {
         reader.control.check_store()?;
         let id = NEXT_TRACKER_ID.fetch_add(1, Ordering::Relaxed);
         Ok(Self { id, reader, window: OffsetWindow::new(), safe_offset: None, error: None })
     }
 
-    /// Waits for the next records. Returns None when the partition was revoked. You can still finish records and commit then.
+    /// Waits for the next records. Returns None when the partition was revoked. You can still
+    /// finish records and commit then.
     ///
     /// If this future is dropped, no record is lost.
     ///
@@ -84,7 +88,9 @@ impl OffsetTracker {
             let mut record = None;
             match self.window.admit(|admitted| record = Some(admitted)) {
                 Ok(place) => {
-                    records.extend(record.zip(place.map(|place| Ticket { tracker_id: self.id, place })));
+                    records.extend(
+                        record.zip(place.map(|place| Ticket { tracker_id: self.id, place })),
+                    );
                 }
                 Err(error) => self.error = Some(error),
             }
@@ -93,7 +99,8 @@ impl OffsetTracker {
         Ok(Some(records))
     }
 
-    /// Marks a record as finished. Commits cover it when all earlier records are finished too. Ignores a ticket of another tracker.
+    /// Marks a record as finished. Commits cover it when all earlier records are finished too.
+    /// Ignores a ticket of another tracker.
     #[expect(clippy::needless_pass_by_value, reason = "a record is finished only once")]
     pub fn finish(&mut self, ticket: Ticket) {
         if ticket.tracker_id == self.id {
@@ -109,15 +116,18 @@ impl OffsetTracker {
         }
     }
 
-    /// Returns the offset before which all polled records are finished. None until the first record is finished.
+    /// Returns the offset before which all polled records are finished. None until the first record
+    /// is finished.
     ///
-    /// To commit it, call [`commit`](PartitionReader::commit) of the [reader](Self::reader), or rely on auto-commit. Unlike a number, these
-    /// also notice that the partition has moved, or that its log was truncated.
+    /// To commit it, call [`commit`](PartitionReader::commit) of the [reader](Self::reader), or
+    /// rely on auto-commit. Unlike a number, these also notice that the partition has moved, or
+    /// that its log was truncated.
     pub fn safe_offset(&self) -> Option<i64> {
         self.safe_offset
     }
 
-    /// Returns the number of records from the oldest unfinished one on. They are redelivered after a crash. Do not poll while it is large.
+    /// Returns the number of records from the oldest unfinished one on. They are redelivered after
+    /// a crash. Do not poll while it is large.
     pub fn waiting(&self) -> usize {
         self.window.len()
     }

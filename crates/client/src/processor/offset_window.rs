@@ -1,7 +1,7 @@
 //! [`OffsetWindow`]: the records of a partition from the oldest unfinished one on, and the position that may be committed.
 //!
-//! The window orders records as the polls have returned them, not by offset. So gaps in the offsets need no care, whether they come
-//! from compaction, transactions, retention or a seek.
+//! The window orders records as the polls have returned them, not by offset. So gaps in the offsets
+//! need no care, whether they come from compaction, transactions, retention or a seek.
 
 use std::collections::VecDeque;
 
@@ -25,7 +25,8 @@ impl Place {
 
 #[derive(Debug)]
 struct Entry<T> {
-    /// The position when this record and all earlier ones are finished. None if the partition has gone back before it.
+    /// The position when this record and all earlier ones are finished. None if the partition has
+    /// gone back before it.
     position: Option<HandledPosition>,
     /// None when the record is finished.
     work: Option<T>,
@@ -36,7 +37,8 @@ struct Entry<T> {
 pub(super) struct OffsetWindow<T> {
     entries: VecDeque<Entry<T>>,
     first: Place,
-    /// The poll whose records have not all entered the window. They stay compressed until there is room.
+    /// The poll whose records have not all entered the window. They stay compressed until there is
+    /// room.
     polled: Option<(ConsumerRecords, Cursor)>,
     /// The offset at which the last poll has ended.
     polled_until: i64,
@@ -46,7 +48,13 @@ pub(super) struct OffsetWindow<T> {
 
 impl<T> OffsetWindow<T> {
     pub(super) fn new() -> Self {
-        Self { entries: VecDeque::new(), first: Place(0), polled: None, polled_until: 0, advanced_to: None }
+        Self {
+            entries: VecDeque::new(),
+            first: Place(0),
+            polled: None,
+            polled_until: 0,
+            advanced_to: None,
+        }
     }
 
     /// Whether the last poll has more records for [`admit`](Self::admit).
@@ -54,11 +62,12 @@ impl<T> OffsetWindow<T> {
         self.polled.is_some()
     }
 
-    /// Takes the next poll of the partition. All records of the previous one must have entered the window.
+    /// Takes the next poll of the partition. All records of the previous one must have entered the
+    /// window.
     pub(super) fn set_polled(&mut self, records: ConsumerRecords) {
         debug_assert!(self.polled.is_none(), "the rest of a poll would be skipped");
-        // After a seek back, a truncation or a reset, the same offsets are delivered again. Finishing the old records must not commit those
-        // offsets.
+        // After a seek back, a truncation or a reset, the same offsets are delivered again.
+        // Finishing the old records must not commit those offsets.
         if records.from < self.polled_until {
             for position in self.entries.iter_mut().map(|entry| &mut entry.position) {
                 position.take_if(|position| position.offset > records.from);
@@ -69,9 +78,13 @@ impl<T> OffsetWindow<T> {
         self.polled = Some((records, Cursor::default()));
     }
 
-    /// Decodes the next polled record, and adds it as unfinished. None at the end of the poll. After an error, the partition has stopped.
+    /// Decodes the next polled record, and adds it as unfinished. None at the end of the poll.
+    /// After an error, the partition has stopped.
     #[inline]
-    pub(super) fn admit(&mut self, to_work: impl FnOnce(ConsumerRecord) -> T) -> Result<Option<Place>> {
+    pub(super) fn admit(
+        &mut self,
+        to_work: impl FnOnce(ConsumerRecord) -> T,
+    ) -> Result<Option<Place>> {
         let Some((records, cursor)) = &mut self.polled else { return Ok(None) };
         match cursor.next(records) {
             Some(Ok(record)) => {
@@ -85,7 +98,10 @@ impl<T> OffsetWindow<T> {
             }
             None => {
                 // Transaction markers can follow the last record. They need no work.
-                let last = self.entries.back_mut().map_or(&mut self.advanced_to, |last| &mut last.position);
+                let last = self
+                    .entries
+                    .back_mut()
+                    .map_or(&mut self.advanced_to, |last| &mut last.position);
                 *last = Some(records.position_after());
                 self.polled = None;
                 Ok(None)

@@ -14,11 +14,12 @@ use super::rules::{Order, WaitingLimit};
 use crate::consumer::records::ConsumerRecord;
 use crate::error::Result;
 
-/// A record is a slice of a fetch response, and keeps all of it in memory. After this time, the record is copied.
+/// A record is a slice of a fetch response, and keeps all of it in memory. After this time, the
+/// record is copied.
 const COPY_AGE: Duration = Duration::from_millis(100);
 
-/// Identifies a lane: a series of records that must run one after the other. Keys with the same hash share a lane, which only costs
-/// concurrency.
+/// Identifies a lane: a series of records that must run one after the other. Keys with the same
+/// hash share a lane, which only costs concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct LaneId(u64);
 
@@ -46,7 +47,8 @@ pub(super) struct PartitionWork {
     pub(super) started_until: Place,
     /// The records before this place do not keep their responses in memory.
     copied_until: Place,
-    /// The oldest record that cannot be finished before the drain ends. All later ones are redelivered anyway, so none of them starts.
+    /// The oldest record that cannot be finished before the drain ends. All later ones are
+    /// redelivered anyway, so none of them starts.
     too_late_from: Option<Place>,
     /// Whether the reader waits for records.
     pub(super) is_polling: bool,
@@ -75,7 +77,11 @@ impl PartitionWork {
     pub(super) fn new(order: Order) -> Self {
         Self {
             window: OffsetWindow::new(),
-            lanes: Lanes { order, key_hasher: RandomState::default(), last_places: HashMap::default() },
+            lanes: Lanes {
+                order,
+                key_hasher: RandomState::default(),
+                last_places: HashMap::default(),
+            },
             unfinished: 0,
             bytes: 0,
             running: 0,
@@ -90,13 +96,20 @@ impl PartitionWork {
         self.window.len() < limit.records && self.bytes < limit.bytes
     }
 
-    /// Adds the next polled record, if there is one. Returns its place if no earlier record of its lane is unfinished.
+    /// Adds the next polled record, if there is one. Returns its place if no earlier record of its
+    /// lane is unfinished.
     #[inline]
     pub(super) fn admit(&mut self, now: Instant) -> Result<Option<Place>> {
         let (mut lane, mut bytes) = (None, 0);
         let admitted = self.window.admit(|record| {
             (lane, bytes) = (self.lanes.lane_of(&record), size_of_record(&record));
-            Job { record, admitted_at: now, failures: FailureHistory::default(), lane, successor: None }
+            Job {
+                record,
+                admitted_at: now,
+                failures: FailureHistory::default(),
+                lane,
+                successor: None,
+            }
         });
         let Some(place) = admitted? else { return Ok(None) };
         self.unfinished += 1;
@@ -122,7 +135,8 @@ impl PartitionWork {
         job.successor
     }
 
-    /// Copies the records that have waited for some time, so that the bound in bytes limits their memory.
+    /// Copies the records that have waited for some time, so that the bound in bytes limits their
+    /// memory.
     pub(super) fn copy_old_records(&mut self, now: Instant) {
         self.copied_until = self.copied_until.max(self.window.first());
         while self.copied_until < self.window.end() {
@@ -151,6 +165,7 @@ impl PartitionWork {
 
 #[inline]
 pub(super) fn size_of_record(record: &ConsumerRecord) -> usize {
-    let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, Bytes::len));
+    let [key, value] =
+        [&record.key, &record.value].map(|bytes| bytes.as_ref().map_or(0, Bytes::len));
     key + value + record.headers.encoded_len()
 }

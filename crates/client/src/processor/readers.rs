@@ -33,7 +33,8 @@ struct Reader {
 /// Dropping this lets other members begin, so the handlers must be dropped first.
 pub(super) struct Readers<'a> {
     pub(super) control: GroupControl,
-    /// The loop tells it of each turn and each call. The member leaves its group if there was none for max.poll.interval.ms.
+    /// The loop tells it of each turn and each call. The member leaves its group if there was none
+    /// for max.poll.interval.ms.
     pub(super) watch: Arc<ProcessorWatch>,
     /// The longest time for which the task may sleep.
     check_interval: Duration,
@@ -63,7 +64,8 @@ fn next_reader<'a>(
 }
 
 impl<'a> Readers<'a> {
-    /// Begins a run. The consumer does not join its group before `start_check` has succeeded, and an error of that check ends the run.
+    /// Begins a run. The consumer does not join its group before `start_check` has succeeded, and
+    /// an error of that check ends the run.
     pub(super) fn new(
         partitions: &'a mut Partitions,
         limits: CallLimits,
@@ -71,9 +73,11 @@ impl<'a> Readers<'a> {
     ) -> Self {
         let (control, counts) = (partitions.control(), Arc::<Mutex<WorkCounts>>::default());
         let shared = Arc::clone(&counts);
-        control.handle.consumer().client().metrics().set_extension(Box::new(move |metrics, labels, now| {
-            shared.lock().unwrap_or_else(PoisonError::into_inner).add_to(metrics, labels, now);
-        }));
+        control.handle.consumer().client().metrics().set_extension(Box::new(
+            move |metrics, labels, now| {
+                shared.lock().unwrap_or_else(PoisonError::into_inner).add_to(metrics, labels, now);
+            },
+        ));
 
         let watch = Arc::clone(control.handle.processor_watch());
         watch.begin_run(limits, control.clock.now());
@@ -97,7 +101,8 @@ impl<'a> Readers<'a> {
         self.control.clock.now()
     }
 
-    /// Returns the next event. If there is none, the next one wakes the task. `shutdown` is set to None when it has completed.
+    /// Returns the next event. If there is none, the next one wakes the task. `shutdown` is set to
+    /// None when it has completed.
     pub(super) fn next_event(
         &mut self,
         cx: &mut Context<'_>,
@@ -142,7 +147,9 @@ impl<'a> Readers<'a> {
             own.next_change = Some(Box::pin(own.reader.lost()));
             return Some(ReaderEvent::Revoked(id));
         }
-        let Poll::Ready(result) = own.last_commit.as_mut()?.as_mut().poll(&mut cx) else { return None };
+        let Poll::Ready(result) = own.last_commit.as_mut()?.as_mut().poll(&mut cx) else {
+            return None;
+        };
         own.last_commit = None;
         Some(ReaderEvent::LastCommitted(id, result))
     }
@@ -151,30 +158,39 @@ impl<'a> Readers<'a> {
         let partition = reader.topic_partition().clone();
         #[cfg(feature = "simulation")]
         self.observer.report(ProcessorEvent::Assigned(&partition));
-        let id = ReaderId(self.readers.iter().position(Option::is_none).unwrap_or(self.readers.len()));
+        let id =
+            ReaderId(self.readers.iter().position(Option::is_none).unwrap_or(self.readers.len()));
         self.readers.resize_with(self.readers.len().max(id.0 + 1), || None);
         let next_change: BoxFuture<'static, ()> = Box::pin(reader.revoked());
-        self.readers[id.0] =
-            Some(Reader { reader, next_change: Some(next_change), is_revoked: false, last_commit: None });
+        self.readers[id.0] = Some(Reader {
+            reader,
+            next_change: Some(next_change),
+            is_revoked: false,
+            last_commit: None,
+        });
         self.event_wakes.waker(id.0).wake_by_ref();
         ReaderEvent::Assigned(id, partition)
     }
 
-    /// Returns the reader that was first to be woken for its records. If there is none, the next one wakes the task.
+    /// Returns the reader that was first to be woken for its records. If there is none, the next
+    /// one wakes the task.
     pub(super) fn next_with_records(&self, cx: &Context<'_>) -> Option<ReaderId> {
         self.record_wakes.next(cx).map(ReaderId)
     }
 
-    /// Makes [`next_with_records`](Self::next_with_records) return this reader, after those that are woken already.
+    /// Makes [`next_with_records`](Self::next_with_records) return this reader, after those that
+    /// are woken already.
     pub(super) fn poll_again(&mut self, id: ReaderId) {
         self.record_wakes.waker(id.0).wake_by_ref();
     }
 
-    /// Polls a reader. If it has no records now, [`next_with_records`](Self::next_with_records) returns it when it may have some.
+    /// Polls a reader. If it has no records now, [`next_with_records`](Self::next_with_records)
+    /// returns it when it may have some.
     pub(super) fn poll_records(&mut self, id: ReaderId) -> Option<Result<ConsumerRecords>> {
         let own = self.readers.get_mut(id.0)?.as_mut()?;
         // The waker stays with the partition when this future is dropped.
-        match pin!(own.reader.poll()).poll(&mut Context::from_waker(self.record_wakes.waker(id.0))) {
+        match pin!(own.reader.poll()).poll(&mut Context::from_waker(self.record_wakes.waker(id.0)))
+        {
             Poll::Ready(Ok(Some(records))) => {
                 #[cfg(feature = "simulation")]
                 let records = self.observer.report_poll(records);
@@ -204,7 +220,8 @@ impl<'a> Readers<'a> {
             ReaderAction::CommitLast(id) => {
                 let Some(own) = &mut self.readers[id.0] else { return };
                 let partition = own.reader.topic_partition().clone();
-                own.last_commit = Some(Box::pin(async move { control.commit_partition(&partition).await }));
+                own.last_commit =
+                    Some(Box::pin(async move { control.commit_partition(&partition).await }));
                 self.event_wakes.waker(id.0).wake_by_ref();
             }
             ReaderAction::Release(id) => self.release(id),
@@ -223,10 +240,11 @@ impl<'a> Readers<'a> {
         *self.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
     }
 
-    /// Wakes the task at this time. It uses the timer of the consumer's thread, which works with any executor. A timer that is too early
-    /// only costs a turn.
+    /// Wakes the task at this time. It uses the timer of the consumer's thread, which works with
+    /// any executor. A timer that is too early only costs a turn.
     ///
-    /// The task is woken regularly even if nothing is due, because the driver could not otherwise tell an idle task from one that cannot run.
+    /// The task is woken regularly even if nothing is due, because the driver could not otherwise
+    /// tell an idle task from one that cannot run.
     pub(super) fn wake_at(&mut self, cx: &mut Context<'_>, due_at: Instant) {
         let due_at = due_at.min(self.now() + self.check_interval);
         if due_at < self.timer.as_ref().map_or(Instant::FAR_FUTURE, |(at, _)| *at) {

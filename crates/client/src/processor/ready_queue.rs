@@ -1,9 +1,10 @@
 //! [`ReadyQueue`]: decides which record gets the next free slot for a handler.
 //!
-//! First calls and retries take turns, and within each kind the partitions do. Turns alone would not be fair, because a call that
-//! hangs keeps its slot while a healthy one returns it at once: after a few rounds, the hanging calls would have all slots. So a free
-//! slot goes to the partition that has the fewest calls of its kind running, and the turns decide between equals. In addition, retries
-//! hold at most half of the slots while untried records wait.
+//! First calls and retries take turns, and within each kind the partitions do. Turns alone would
+//! not be fair, because a call that hangs keeps its slot while a healthy one returns it at once:
+//! after a few rounds, the hanging calls would have all slots. So a free slot goes to the partition
+//! that has the fewest calls of its kind running, and the turns decide between equals. In addition,
+//! retries hold at most half of the slots while untried records wait.
 
 use std::collections::VecDeque;
 
@@ -48,7 +49,8 @@ struct ReadyPartition {
 #[derive(Debug)]
 pub(super) struct ReadyQueue {
     partitions: Vec<ReadyPartition>,
-    /// For each kind of call, the partitions that have such records. A partition that is passed over keeps its position.
+    /// For each kind of call, the partitions that have such records. A partition that is passed
+    /// over keeps its position.
     turns: [VecDeque<ReaderId>; KINDS.len()],
     /// The kind that has waited longest comes first.
     kinds: [CallKind; KINDS.len()],
@@ -58,19 +60,27 @@ pub(super) struct ReadyQueue {
 
 impl ReadyQueue {
     pub(super) fn new(concurrency: usize) -> Self {
-        Self { partitions: Vec::new(), turns: Default::default(), kinds: KINDS, concurrency, running: [0; 2] }
+        Self {
+            partitions: Vec::new(),
+            turns: Default::default(),
+            kinds: KINDS,
+            concurrency,
+            running: [0; 2],
+        }
     }
 
     /// Gives a reader an empty queue. None of its handlers may be running.
     pub(super) fn reset_reader(&mut self, reader: ReaderId) {
-        self.partitions.resize_with(self.partitions.len().max(reader.0 + 1), ReadyPartition::default);
+        self.partitions
+            .resize_with(self.partitions.len().max(reader.0 + 1), ReadyPartition::default);
         self.partitions[reader.0] = ReadyPartition::default();
         for turns in &mut self.turns {
             turns.retain(|other| *other != reader);
         }
     }
 
-    /// Adds an untried record. The oldest one of a partition starts first, so that commits follow the work closely.
+    /// Adds an untried record. The oldest one of a partition starts first, so that commits follow
+    /// the work closely.
     #[inline]
     pub(super) fn push_untried(&mut self, job: JobId) {
         let places = self.join_turns(job.reader, CallKind::First);
@@ -108,8 +118,12 @@ impl ReadyQueue {
     #[inline]
     fn find(&self, kind: CallKind) -> Option<NextCall> {
         // A single slot cannot be halved. The turns of the kinds share it over time.
-        let retries_have_half = self.running[CallKind::Retry as usize] >= (self.concurrency / 2).max(1);
-        if kind != CallKind::First && retries_have_half && !self.turns[CallKind::First as usize].is_empty() {
+        let retries_have_half =
+            self.running[CallKind::Retry as usize] >= (self.concurrency / 2).max(1);
+        if kind != CallKind::First
+            && retries_have_half
+            && !self.turns[CallKind::First as usize].is_empty()
+        {
             return None;
         }
         let mut best: Option<NextCall> = None;
@@ -149,7 +163,8 @@ impl ReadyQueue {
         self.partitions[reader.0].running[kind as usize] -= 1;
     }
 
-    /// Whether more records of the partition would only wait. A large queue does not fit into the CPU's cache.
+    /// Whether more records of the partition would only wait. A large queue does not fit into the
+    /// CPU's cache.
     pub(super) fn has_enough(&self, reader: ReaderId) -> bool {
         let first = CallKind::First as usize;
         self.partitions[reader.0].places[first].len()

@@ -32,26 +32,29 @@ impl Backoff {
     /// An upper limit for pauses, which keeps their arithmetic from overflowing.
     const PAUSE_MAX: Duration = Duration::from_hours(24 * 365);
 
-    /// Five attempts, with pauses that begin with `first_pause` and double up to 10 s. Each differs by up to 20 % at random.
+    /// Five attempts, with pauses that begin with `first_pause` and double up to 10 s. Each differs
+    /// by up to 20 % at random.
     pub const fn exponential(first_pause: Duration) -> Self {
         Self { first_pause, max_pause: Duration::from_secs(10), attempts: 5 }
     }
 
-    /// Sets the number of calls for a record, including the first one. With 1 there is no retry, and `u32::MAX` never gives up.
+    /// Sets the number of calls for a record, including the first one. With 1 there is no retry,
+    /// and `u32::MAX` never gives up.
     pub const fn attempts(mut self, attempts: u32) -> Self {
         self.attempts = attempts;
         self
     }
 
-    /// Sets the pause at which the doubling ends. If it is not longer than the first pause, all pauses are that first one.
+    /// Sets the pause at which the doubling ends. If it is not longer than the first pause, all
+    /// pauses are that first one.
     pub const fn max_pause(mut self, pause: Duration) -> Self {
         self.max_pause = pause;
         self
     }
 
     pub(super) fn pauses(self) -> ExponentialBackoff {
-        let [first, max] =
-            [self.first_pause, self.max_pause].map(|pause| pause.clamp(Self::PAUSE_MIN, Self::PAUSE_MAX));
+        let [first, max] = [self.first_pause, self.max_pause]
+            .map(|pause| pause.clamp(Self::PAUSE_MIN, Self::PAUSE_MAX));
         ExponentialBackoff::new(first, max)
     }
 }

@@ -18,12 +18,13 @@ use super::scheduler::{Action, Scheduler, Task, TaskId, TaskOutcome};
 use super::task_pool::TaskPool;
 use crate::error::Result;
 
-/// A turn polls woken tasks, and then starts new ones. Each of the two phases is limited, so that it cannot starve the other or delay a
-/// revocation.
+/// A turn polls woken tasks, and then starts new ones. Each of the two phases is limited, so that
+/// it cannot starve the other or delay a revocation.
 const POLLS_MAX: usize = 120;
 const POLL_TIME_MAX: Duration = Duration::from_millis(5);
 
-/// `F` is the future of a task. If the run is dropped, its tasks end before its readers let other members begin.
+/// `F` is the future of a task. If the run is dropped, its tasks end before its readers let other
+/// members begin.
 pub(super) struct Run<'a, F> {
     tasks: TaskPool<F>,
     readers: Readers<'a>,
@@ -36,7 +37,11 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
     }
 
     /// Runs until all partitions are committed or given up, after `shutdown` or an error.
-    pub(super) async fn run(mut self, shutdown: impl Future, mut start: impl FnMut(Task) -> F) -> Result<()> {
+    pub(super) async fn run(
+        mut self,
+        shutdown: impl Future,
+        mut start: impl FnMut(Task) -> F,
+    ) -> Result<()> {
         let mut shutdown = pin!(Some(shutdown));
         poll_fn(|cx| self.poll_turn(cx, shutdown.as_mut(), &mut start)).await
     }
@@ -84,10 +89,12 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         }
     }
 
-    /// Looks at the consumer again if handlers have held up this turn. Returns whether the actions need another turn.
+    /// Looks at the consumer again if handlers have held up this turn. Returns whether the actions
+    /// need another turn.
     ///
-    /// A handler may have blocked the thread for so long that the member has left its group. The rest of the turn would then start and
-    /// continue calls for partitions that already have another owner.
+    /// A handler may have blocked the thread for so long that the member has left its group. The
+    /// rest of the turn would then start and continue calls for partitions that already have
+    /// another owner.
     fn catch_up(
         &mut self,
         cx: &mut Context<'_>,
@@ -124,7 +131,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
             self.readers.watch.begin_poll(index, now);
             let outcome = self.tasks.poll(index);
             now = self.note_poll(TaskId(index), outcome, now);
-            // When tokio's budget is used up, the next handlers could not work, and would lose their places in the queue.
+            // When tokio's budget is used up, the next handlers could not work, and would lose
+            // their places in the queue.
             if now >= end_at || !coop::has_budget_remaining() {
                 break;
             }
@@ -136,7 +144,8 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
         let mut now = self.readers.now();
         let end_at = now + POLL_TIME_MAX;
         for _ in 0..POLLS_MAX {
-            // After a freeze of the process, no task starts until the coordinator has confirmed the membership (behaviour consumer_98).
+            // After a freeze of the process, no task starts until the coordinator has confirmed the
+            // membership (behaviour consumer_98).
             if now >= end_at || !self.readers.control.handle.is_readable(now) {
                 break;
             }
@@ -167,7 +176,12 @@ impl<'a, F: Future<Output = TaskOutcome>> Run<'a, F> {
 
     /// Returns the time after the poll of a task.
     #[inline]
-    fn note_poll(&mut self, task: TaskId, outcome: Option<TaskOutcome>, began_at: Instant) -> Instant {
+    fn note_poll(
+        &mut self,
+        task: TaskId,
+        outcome: Option<TaskOutcome>,
+        began_at: Instant,
+    ) -> Instant {
         let now = self.readers.now();
         let call_end = self.tasks.take_call_end(task.0);
         let waits_for = self.tasks.wait_cause(task.0);

@@ -6,7 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use milena_core::consumer::processing::{
-    FailurePolicy, FailureStep, ProcessorWatch, ReaderAction, ReaderEvent, ReaderId, ReaderSet, WorkCounts,
+    FailurePolicy, FailureStep, ProcessorWatch, ReaderAction, ReaderEvent, ReaderId, ReaderSet,
+    WorkCounts,
 };
 use milena_core::time::Instant;
 
@@ -65,8 +66,8 @@ pub(super) enum Action {
 #[derive(Debug)]
 struct JobQueues {
     ready: ReadyQueue,
-    /// The dead letters to write. They do not count against the concurrency limit. Otherwise a dead-letter topic without a leader would
-    /// stop all keys.
+    /// The dead letters to write. They do not count against the concurrency limit. Otherwise a
+    /// dead-letter topic without a leader would stop all keys.
     dead_letters: VecDeque<JobId>,
     /// Records in the backoff before a retry, with its end.
     delayed: BinaryHeap<Reverse<(Instant, JobId)>>,
@@ -93,8 +94,9 @@ struct RunningTasks {
 
 /// Decides which record runs, what is committed, and when a partition is drained.
 ///
-/// In each turn, the caller passes its events, starts all tasks of [`next_task`](Self::next_task), calls [`advance`](Self::advance), and
-/// runs all actions of [`next_action`](Self::next_action). It must run the actions before it passes the result of a task.
+/// In each turn, the caller passes its events, starts all tasks of [`next_task`](Self::next_task),
+/// calls [`advance`](Self::advance), and runs all actions of [`next_action`](Self::next_action). It
+/// must run the actions before it passes the result of a task.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     rules: Rules,
@@ -142,7 +144,9 @@ impl Scheduler {
 
     /// Whether the caller must poll this reader.
     pub(super) fn wants_records(&mut self, reader: ReaderId) -> bool {
-        self.readers.get_mut(reader).is_some_and(|reader| reader.work.is_polling && reader.is_reading())
+        self.readers
+            .get_mut(reader)
+            .is_some_and(|reader| reader.work.is_polling && reader.is_reading())
     }
 
     pub(super) fn add_records(&mut self, reader: ReaderId, records: ConsumerRecords, now: Instant) {
@@ -154,8 +158,8 @@ impl Scheduler {
         }
     }
 
-    /// Notes that a partition cannot be read. If that ends the run, its records before the error are finished, so that the commit shows the
-    /// error's offset.
+    /// Notes that a partition cannot be read. If that ends the run, its records before the error
+    /// are finished, so that the commit shows the error's offset.
     pub(super) fn fail_reader(&mut self, reader: ReaderId, error: Error, now: Instant) {
         self.readers.fail_poll(error, now);
         let Some(reader) = self.readers.get_mut(reader) else { return };
@@ -227,7 +231,12 @@ impl Scheduler {
 
     /// Returns None if the drain of the partition leaves the record to the next owner.
     #[inline]
-    fn start_task(&mut self, id: JobId, call: Option<CallKind>, now: Instant) -> Option<(TaskId, Task)> {
+    fn start_task(
+        &mut self,
+        id: JobId,
+        call: Option<CallKind>,
+        now: Instant,
+    ) -> Option<(TaskId, Task)> {
         let reader = self.readers.get_mut(id.reader)?;
         if !reader.is_reading() && id.place >= reader.work.drain_limit() {
             return None;
@@ -252,12 +261,14 @@ impl Scheduler {
             self.queues.ready.take_slot(id.reader, call);
             self.totals.retries += u64::from(call != CallKind::First);
             running.timer = Some(HandlerTimer::start(now, &self.tasks.blocked));
-            self.tasks.first_timeout_at = self.tasks.first_timeout_at.min(now + timeout_of(self.rules.calls));
+            self.tasks.first_timeout_at =
+                self.tasks.first_timeout_at.min(now + timeout_of(self.rules.calls));
         }
         Some((TaskId(self.tasks.slots.insert(running)), task))
     }
 
-    /// Notes when a task was polled, whether a call to a dependency has ended in that poll, and what it waits for afterwards.
+    /// Notes when a task was polled, whether a call to a dependency has ended in that poll, and
+    /// what it waits for afterwards.
     #[inline]
     pub(super) fn note_poll(
         &mut self,
@@ -309,10 +320,12 @@ impl Scheduler {
 
     /// Whether the success of this call counts for the circuit breaker.
     ///
-    /// Suppose that a handler skips every second record, and writes the others to a database that is down. If the skipped records counted,
-    /// each of them would close the breaker, and let all waiting retries reach the database. So while there are retries to find out whether
-    /// the outage has ended, a first call counts only if it has used a dependency. Without retries, every success counts. Otherwise the
-    /// breaker could stay open forever after the failed records have moved to another member.
+    /// Suppose that a handler skips every second record, and writes the others to a database that
+    /// is down. If the skipped records counted, each of them would close the breaker, and let all
+    /// waiting retries reach the database. So while there are retries to find out whether the
+    /// outage has ended, a first call counts only if it has used a dependency. Without retries,
+    /// every success counts. Otherwise the breaker could stay open forever after the failed records
+    /// have moved to another member.
     #[inline]
     fn shows_end_of_outage(&self, task: &RunningTask) -> bool {
         let has_retries = !self.queues.delayed.is_empty() || self.queues.ready.has_retries();
@@ -328,7 +341,9 @@ impl Scheduler {
             TaskOutcome::Handled(Err(error)) => {
                 self.policy.note_failure(history, record, error.origin(), &error, now)
             }
-            TaskOutcome::Written(Err(error)) => self.policy.note_failed_write(history, record, error, now),
+            TaskOutcome::Written(Err(error)) => {
+                self.policy.note_failed_write(history, record, error, now)
+            }
             TaskOutcome::Handled(Ok(())) | TaskOutcome::Written(Ok(())) => return,
         };
         match step {
@@ -369,7 +384,8 @@ impl Scheduler {
         self.readers.advance(now, |action| self.actions.push_back(Action::Reader(action)));
     }
 
-    /// Returns the handlers whose time is over. The caller polls them once more before [`advance`](Self::advance): their results may be there.
+    /// Returns the handlers whose time is over. The caller polls them once more before
+    /// [`advance`](Self::advance): their results may be there.
     pub(super) fn overdue_tasks(&mut self, now: Instant) -> Vec<TaskId> {
         let RunningTasks { slots, blocked, first_timeout_at } = &mut self.tasks;
         let mut overdue = Vec::new();
@@ -379,7 +395,9 @@ impl Scheduler {
 
         let limits = self.rules.calls;
         for index in 0..slots.capacity() {
-            let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index) else { continue };
+            let Some(RunningTask { timer: Some(timer), .. }) = slots.get_mut(index) else {
+                continue;
+            };
             timer.check_silence(limits, blocked, now);
             if now >= timer.timeout_at(limits, blocked) {
                 timer.grant_grace(limits, blocked, now);
@@ -397,7 +415,8 @@ impl Scheduler {
         let limits = self.rules.calls;
         self.tasks.first_timeout_at = Instant::FAR_FUTURE;
         for id in (0..self.tasks.slots.capacity()).map(TaskId) {
-            let Some(RunningTask { timer: Some(timer), .. }) = self.tasks.slots.get_mut(id.0) else {
+            let Some(RunningTask { timer: Some(timer), .. }) = self.tasks.slots.get_mut(id.0)
+            else {
                 continue;
             };
             let timeout_at = timer.timeout_at(limits, &self.tasks.blocked);
@@ -427,15 +446,21 @@ impl Scheduler {
         }
     }
 
-    /// Stores the finished position, and then polls. The order matters: the poll may reveal that the partition has moved backwards, and
-    /// storing the old position afterwards would skip the new records.
+    /// Stores the finished position, and then polls. The order matters: the poll may reveal that
+    /// the partition has moved backwards, and storing the old position afterwards would skip the
+    /// new records.
     fn store_and_poll(&mut self, reader: ReaderId) {
         let Some(state) = self.readers.get_mut(reader) else { return };
         let (is_reading, work) = (state.is_reading(), &mut state.work);
-        self.actions.extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
-        let wants_records =
-            !self.queues.ready.has_enough(reader) && is_reading && work.has_room(self.rules.waiting_limit);
-        if wants_records && !work.window.has_polled() && !std::mem::replace(&mut work.is_polling, true) {
+        self.actions
+            .extend(work.window.take_advance().map(|position| Action::Store(reader, position)));
+        let wants_records = !self.queues.ready.has_enough(reader)
+            && is_reading
+            && work.has_room(self.rules.waiting_limit);
+        if wants_records
+            && !work.window.has_polled()
+            && !std::mem::replace(&mut work.is_polling, true)
+        {
             self.actions.push_back(Action::Poll(reader));
         }
     }
@@ -450,7 +475,7 @@ impl Scheduler {
                 let redelivered = work.window.first().count_until(work.started_until);
                 let finished = work.window.len() - work.unfinished;
                 tracing::warn!(%partition, offset, "the drain ended at an unfinished record: {redelivered} records will be \
-                     redelivered, of which {finished} were already finished");
+                    redelivered, of which {finished} were already finished");
             }
             self.readers.end_drain(reader, now);
             self.cancel_work(reader);
@@ -481,9 +506,11 @@ impl Scheduler {
             counts.unfinished += work.unfinished;
             counts.paused_partitions += usize::from(!work.has_room(self.rules.waiting_limit));
             let admitted_at = work.window.oldest().map(|job| job.admitted_at);
-            counts.oldest_admitted_at = counts.oldest_admitted_at.into_iter().chain(admitted_at).min();
+            counts.oldest_admitted_at =
+                counts.oldest_admitted_at.into_iter().chain(admitted_at).min();
         }
-        // Only a success closes the breaker. A member whose records have moved to another one has nothing to try, and is not unhealthy.
+        // Only a success closes the breaker. A member whose records have moved to another one has
+        // nothing to try, and is not unhealthy.
         counts.is_breaker_open = self.is_breaker_open() && counts.unfinished > 0;
         counts
     }

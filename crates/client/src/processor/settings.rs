@@ -16,11 +16,13 @@ use crate::error::{Error, Result};
 
 const RETRY: Backoff = Backoff::exponential(Duration::from_millis(100));
 const DEAD_LETTERS_IN_A_ROW: u32 = 100;
-/// The default drain timeout. Together with the next two timeouts, it fits into the 30 s that Kubernetes allows for a shutdown.
+/// The default drain timeout. Together with the next two timeouts, it fits into the 30 s that
+/// Kubernetes allows for a shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The parts of the rebalance timeout for the drain and for its commit. A member may need the other half to notice the rebalance.
+/// The parts of the rebalance timeout for the drain and for its commit. A member may need the other
+/// half to notice the rebalance.
 const DRAIN_SHARE: u32 = 3;
 const COMMIT_SHARE: u32 = 6;
 
@@ -48,8 +50,13 @@ impl HandlerSettings {
         }
     }
 
-    /// Checks these settings, and that none of the named `limits` is 0. Returns the times that follow from them.
-    pub(super) fn check(&self, control: &GroupControl, limits: &[(&str, usize)]) -> Result<CommitRules> {
+    /// Checks these settings, and that none of the named `limits` is 0. Returns the times that
+    /// follow from them.
+    pub(super) fn check(
+        &self,
+        control: &GroupControl,
+        limits: &[(&str, usize)],
+    ) -> Result<CommitRules> {
         control.clock.process.check()?;
         let config = control.handle.config();
         let own = [
@@ -65,10 +72,15 @@ impl HandlerSettings {
         let drain_timeout = self.drain_timeout.unwrap_or(DRAIN_TIMEOUT.min(drain_max));
         if drain_timeout > drain_max {
             return Err(Error::config(format!(
-                "`drain_timeout` is {drain_timeout:?}, but can be at most a third of `max.poll.interval.ms` ({drain_max:?}): lower it, or raise that setting"
+                "`drain_timeout` is {drain_timeout:?}, but can be at most a third of \
+                 `max.poll.interval.ms` ({drain_max:?}): lower it, or raise that setting"
             )));
         }
-        if self.dead_letters.as_ref().is_some_and(|topic| topic.producer.shared.config().acks == Acks::None) {
+        if self
+            .dead_letters
+            .as_ref()
+            .is_some_and(|topic| topic.producer.shared.config().acks == Acks::None)
+        {
             return Err(Error::config(
                 "dead letters need an acknowledgement: use a producer with `acks=all`",
             ));
@@ -95,8 +107,9 @@ impl HandlerSettings {
         CallLimits { handler_timeout: self.handler_timeout, max_poll_interval }
     }
 
-    /// Begins the run. The consumer joins its group only after the dead-letter topic is checked. An instance that cannot write its dead
-    /// letters then never becomes ready, so a rolling deployment stops before it has replaced the working instances.
+    /// Begins the run. The consumer joins its group only after the dead-letter topic is checked. An
+    /// instance that cannot write its dead letters then never becomes ready, so a rolling
+    /// deployment stops before it has replaced the working instances.
     pub(super) fn readers<'a>(&'a self, partitions: &'a mut Partitions) -> Readers<'a> {
         let limits = self.call_limits(&partitions.control());
         let start_check = async {
@@ -105,7 +118,10 @@ impl HandlerSettings {
                 None => Ok(()),
             }
         };
-        #[cfg_attr(not(feature = "simulation"), expect(unused_mut, reason = "only a simulation changes it"))]
+        #[cfg_attr(
+            not(feature = "simulation"),
+            expect(unused_mut, reason = "only a simulation changes it")
+        )]
         let mut readers = Readers::new(partitions, limits, start_check);
         #[cfg(feature = "simulation")]
         {
@@ -115,7 +131,11 @@ impl HandlerSettings {
     }
 
     /// Writes a dead letter, and waits for its acknowledgement.
-    pub(super) async fn write_dead_letter(&self, letter: &DeadLetter, group_id: &str) -> Result<()> {
+    pub(super) async fn write_dead_letter(
+        &self,
+        letter: &DeadLetter,
+        group_id: &str,
+    ) -> Result<()> {
         let Some(topic) = &self.dead_letters else {
             return Err(Error::config("no dead-letter topic is set"));
         };
@@ -127,8 +147,9 @@ impl HandlerSettings {
     }
 }
 
-/// Shows the result of a run to the probes, and closes the consumer. The run has waited for its last commits, and has their result. So
-/// the close does not repeat them for auto-commit, which would keep the successor waiting if commits are slow.
+/// Shows the result of a run to the probes, and closes the consumer. The run has waited for its
+/// last commits, and has their result. So the close does not repeat them for auto-commit, which
+/// would keep the successor waiting if commits are slow.
 pub(super) async fn close(partitions: Partitions, result: &Result<()>) {
     let reason = match result {
         Ok(()) => "the run has ended".to_owned(),

@@ -11,7 +11,8 @@ use super::handler::HandlerError;
 use crate::consumer::group::GroupControl;
 use crate::consumer::records::ConsumerRecord;
 
-/// The span of a batch has links for at most this many of its records. The SDK keeps no more by default.
+/// The span of a batch has links for at most this many of its records. The SDK keeps no more by
+/// default.
 const LINKS_MAX: usize = 128;
 
 pub(super) struct HandlerSpans {
@@ -22,7 +23,8 @@ pub(super) struct HandlerSpans {
 
 impl HandlerSpans {
     pub(super) fn new(control: &GroupControl) -> Self {
-        let scope = InstrumentationScope::builder("milena").with_version(env!("CARGO_PKG_VERSION")).build();
+        let scope =
+            InstrumentationScope::builder("milena").with_version(env!("CARGO_PKG_VERSION")).build();
         let client_id = Arc::<str>::from(&*control.handle.config().consumer.client.client_id);
         let common = [
             KeyValue::new("messaging.system", "kafka"),
@@ -43,11 +45,13 @@ impl HandlerSpans {
         ];
         let key = record.key.as_deref().and_then(|key| str::from_utf8(key).ok());
         let key = key.map(|key| KeyValue::new("messaging.kafka.message.key", key.to_owned()));
-        let tombstone =
-            record.value.is_none().then(|| KeyValue::new("messaging.kafka.message.tombstone", true));
+        let tombstone = record
+            .value
+            .is_none()
+            .then(|| KeyValue::new("messaging.kafka.message.tombstone", true));
         let parent = record.trace_context();
-        let sender =
-            Some(parent.span().span_context().clone()).filter(opentelemetry::trace::SpanContext::is_valid);
+        let sender = Some(parent.span().span_context().clone())
+            .filter(opentelemetry::trace::SpanContext::is_valid);
         let span = SpanBuilder::from_name(format!("process {}", record.topic))
             .with_kind(SpanKind::Consumer)
             .with_attributes(self.common.iter().cloned().chain(own).chain(key).chain(tombstone))
@@ -56,10 +60,13 @@ impl HandlerSpans {
         HandlerSpan { context: parent.with_span(span), error: Some(("cancelled", String::new())) }
     }
 
-    /// Starts a span for a batch. Its records belong to many traces, so it has links to their senders instead of a parent.
+    /// Starts a span for a batch. Its records belong to many traces, so it has links to their
+    /// senders instead of a parent.
     pub(super) fn start_batch(&self, records: &[ConsumerRecord]) -> HandlerSpan {
-        let count =
-            KeyValue::new("messaging.batch.message_count", i64::try_from(records.len()).unwrap_or(i64::MAX));
+        let count = KeyValue::new(
+            "messaging.batch.message_count",
+            i64::try_from(records.len()).unwrap_or(i64::MAX),
+        );
         let root = Context::new();
         let mut span = SpanBuilder::from_name("process")
             .with_kind(SpanKind::Consumer)
@@ -70,7 +77,10 @@ impl HandlerSpans {
                 && records.iter().all(|record| record.topic == first.topic)
             {
                 span.update_name(format!("process {}", first.topic));
-                span.set_attribute(KeyValue::new("messaging.destination.name", Arc::clone(&first.topic)));
+                span.set_attribute(KeyValue::new(
+                    "messaging.destination.name",
+                    Arc::clone(&first.topic),
+                ));
             }
             for record in records.iter().take(LINKS_MAX) {
                 let sender = record.trace_context().span().span_context().clone();
@@ -86,7 +96,8 @@ impl HandlerSpans {
 /// Ends its span when it is dropped.
 pub(super) struct HandlerSpan {
     context: Context,
-    /// The type and the message of the error. Until the handler returns, it is preset to the error for a dropped handler.
+    /// The type and the message of the error. Until the handler returns, it is preset to the error
+    /// for a dropped handler.
     error: Option<(&'static str, String)>,
 }
 
@@ -103,7 +114,8 @@ impl HandlerSpan {
         call: impl Future<Output = Result<(), HandlerError>>,
     ) -> Result<(), HandlerError> {
         let result = call.with_context(self.context.clone()).await;
-        let type_of = |error: &HandlerError| if error.is_permanent() { "permanent" } else { "retriable" };
+        let type_of =
+            |error: &HandlerError| if error.is_permanent() { "permanent" } else { "retriable" };
         self.error = result.as_ref().err().map(|error| (type_of(error), error.to_string()));
         result
     }

@@ -9,14 +9,16 @@ use crate::consumer::group::{GroupControl, WithoutCommits};
 
 /// The state of a processor, with the reason for it. [`GroupControl::status`] returns it.
 ///
-/// Its text suits the body of a probe's response, for example "waiting for a dependency for 12 s: a dependency is unavailable: the call for
-/// offsets 40 to 59 of payments-0 failed: connection refused".
+/// Its text suits the body of a probe's response, for example "waiting for a dependency for 12 s: a
+/// dependency is unavailable: the call for offsets 40 to 59 of payments-0 failed: connection
+/// refused".
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ProcessorStatus {
     /// What the processor is doing.
     pub state: ProcessorState,
-    /// Why it is in this state, for an operator. The text can contain the errors of the handler, and may change between releases.
+    /// Why it is in this state, for an operator. The text can contain the errors of the handler,
+    /// and may change between releases.
     pub reason: String,
     /// When the cause of this state first appeared.
     pub since: SystemTime,
@@ -25,13 +27,14 @@ pub struct ProcessorStatus {
 }
 
 impl ProcessorStatus {
-    /// Whether a readiness probe should pass, which it does only while the processor is [working](ProcessorState::Working).
+    /// Whether a readiness probe should pass, which it does only while the processor is
+    /// [working](ProcessorState::Working).
     pub fn is_ready(&self) -> bool {
         self.state == ProcessorState::Working
     }
 
-    /// Whether a liveness probe should pass. It fails only if a restart can help, which means that the processor is
-    /// [stuck](ProcessorState::Stuck) or has [stopped](ProcessorState::Stopped).
+    /// Whether a liveness probe should pass. It fails only if a restart can help, which means that
+    /// the processor is [stuck](ProcessorState::Stuck) or has [stopped](ProcessorState::Stopped).
     pub fn is_live(&self) -> bool {
         !matches!(self.state, ProcessorState::Stuck | ProcessorState::Stopped)
     }
@@ -44,9 +47,11 @@ impl fmt::Display for ProcessorStatus {
 }
 
 impl GroupControl<WithoutCommits> {
-    /// Returns whether the processor is starting, working, waiting for a dependency, stuck or stopped, with the reason and since when.
+    /// Returns whether the processor is starting, working, waiting for a dependency, stuck or
+    /// stopped, with the reason and since when.
     ///
-    /// It does not wait, sends no request, and works on another thread even while a handler blocks that of the processor.
+    /// It does not wait, sends no request, and works on another thread even while a handler blocks
+    /// that of the processor.
     ///
     /// | the processor is | once |
     /// |---|---|
@@ -70,13 +75,16 @@ impl GroupControl<WithoutCommits> {
         let now = self.clock.now();
         let report = match self.clock.process.check() {
             Ok(()) => self.handle.processor_status(now),
-            Err(error) => {
-                StatusReport { state: ProcessorState::Stopped, reason: error.to_string(), since: now }
-            }
+            Err(error) => StatusReport {
+                state: ProcessorState::Stopped,
+                reason: error.to_string(),
+                since: now,
+            },
         };
 
         let duration = now - report.since;
-        let wall_now = Duration::from_millis(self.clock.wall_millis(now).try_into().unwrap_or_default());
+        let wall_now =
+            Duration::from_millis(self.clock.wall_millis(now).try_into().unwrap_or_default());
         let since = UNIX_EPOCH + wall_now.saturating_sub(duration);
         ProcessorStatus { state: report.state, reason: report.reason, since, duration }
     }

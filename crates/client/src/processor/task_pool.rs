@@ -1,6 +1,7 @@
 //! [`TaskPool`]: runs many futures within one task, on any executor.
 //!
-//! `FuturesUnordered` allocates for each future, and cannot cancel a single one. Here, the next future reuses the memory of the last one.
+//! `FuturesUnordered` allocates for each future, and cannot cancel a single one. Here, the next
+//! future reuses the memory of the last one.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -83,7 +84,8 @@ impl Wake for IndexWaker {
     }
 }
 
-/// A waker for each index, so that a task polls only what was woken. An index may be woken for its previous user.
+/// A waker for each index, so that a task polls only what was woken. An index may be woken for its
+/// previous user.
 #[derive(Debug, Default)]
 pub(super) struct WakeQueue {
     woken: Arc<Mutex<WokenIndexes>>,
@@ -108,7 +110,8 @@ impl WakeQueue {
             return None;
         };
         drop(woken);
-        // A swap, so that the poll sees all that was written before a wake that has found the flag set.
+        // A swap, so that the poll sees all that was written before a wake that has found the flag
+        // set.
         self.wakers[index].0.is_queued.swap(false, Ordering::AcqRel);
         Some(index)
     }
@@ -135,7 +138,8 @@ impl<F: Future> TaskPool<F> {
             self.futures.resize_with(index + 1, || Box::pin(None));
             self.waits.resize_with(index + 1, || None);
         }
-        // The previous future may have passed a wait on to another task. That wait must not count for this one.
+        // The previous future may have passed a wait on to another task. That wait must not count
+        // for this one.
         self.waits[index].take_if(|waits| waits.cause() != WaitCause::OwnWork);
         self.futures[index].set(Some(future));
         self.poll(index)
@@ -150,7 +154,9 @@ impl<F: Future> TaskPool<F> {
     pub(super) fn poll(&mut self, index: usize) -> Option<F::Output> {
         let mut cx = Context::from_waker(self.wakes.waker(index));
         let future = self.futures[index].as_mut().as_pin_mut()?;
-        let Poll::Ready(output) = OpenWaits::collect(&mut self.waits[index], || future.poll(&mut cx)) else {
+        let Poll::Ready(output) =
+            OpenWaits::collect(&mut self.waits[index], || future.poll(&mut cx))
+        else {
             return None;
         };
         self.cancel(index);
@@ -161,13 +167,15 @@ impl<F: Future> TaskPool<F> {
         self.waits[index].as_ref().map_or(WaitCause::OwnWork, OpenWaits::cause)
     }
 
-    /// Returns the end of a call to a dependency in the last poll. The caller must take it after each poll.
+    /// Returns the end of a call to a dependency in the last poll. The caller must take it after
+    /// each poll.
     pub(super) fn take_call_end(&mut self, index: usize) -> Option<CallEnd> {
         self.waits[index].as_mut()?.call_end.take()
     }
 
     pub(super) fn cancel(&mut self, index: usize) {
-        // The task's result is already decided. A panic of its destructors must not keep the others from their commit.
+        // The task's result is already decided. A panic of its destructors must not keep the others
+        // from their commit.
         if catch_unwind(AssertUnwindSafe(|| self.futures[index].set(None))).is_err() {
             tracing::warn!("a handler panicked while it was being dropped");
         }

@@ -16,9 +16,11 @@ use crate::driver;
 use crate::error::{Advice, Error, Result};
 use crate::transport::{ChannelBuilder, Connector};
 
-/// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with [`set`](Self::set).
+/// Collects the settings of a [`Producer`]: by methods, or by their Kafka names with
+/// [`set`](Self::set).
 ///
-/// `P` is the type of the producer: this one, or that of [`milena::blocking`](crate::blocking::Producer).
+/// `P` is the type of the producer: this one, or that of
+/// [`milena::blocking`](crate::blocking::Producer).
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
@@ -43,18 +45,21 @@ pub struct ProducerBuilder<P = Producer> {
 
 impl<P: From<Producer>> ProducerBuilder<P> {
     pub(crate) fn new(cluster: ClientConfig) -> Self {
-        let settings = cluster.into_settings(|client| ProducerConfig { client, ..Default::default() });
+        let settings =
+            cluster.into_settings(|client| ProducerConfig { client, ..Default::default() });
         Self { settings, extensions: Extensions::default(), producer: PhantomData }
     }
 
-    /// Sets a setting by its Kafka name, such as `linger.ms`. [`build`](Self::build) returns the first error.
+    /// Sets a setting by its Kafka name, such as `linger.ms`. [`build`](Self::build) returns the
+    /// first error.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.settings.set(key, value);
         self
     }
 
-    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas). Any other value turns idempotence off.
+    /// How many replicas must have a record before it is acknowledged (acks; all in-sync replicas).
+    /// Any other value turns idempotence off.
     #[must_use]
     pub fn acks(mut self, acks: Acks) -> Self {
         self.settings.config.acks = acks;
@@ -75,7 +80,8 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// The size in bytes at which a batch is sent without waiting for linger.ms (batch.size; 16 KiB).
+    /// The size in bytes at which a batch is sent without waiting for linger.ms (batch.size; 16
+    /// KiB).
     #[must_use]
     pub fn batch_size(mut self, bytes: usize) -> Self {
         self.settings.config.batch_size = bytes;
@@ -96,18 +102,20 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// The time from `send` until a record is acknowledged or has failed, retries included (delivery.timeout.ms; 120 s).
+    /// The time from `send` until a record is acknowledged or has failed, retries included
+    /// (delivery.timeout.ms; 120 s).
     ///
-    /// Each record gets this whole time, and fails up to about 2 % later, whereas in Java it can expire early with an older record of its
-    /// batch. If a batch was sent before the producer noticed the outage, its records fail together when the newest one times out.
+    /// Each record gets this whole time, and fails up to about 2 % later, whereas in Java it can
+    /// expire early with an older record of its batch. If a batch was sent before the producer
+    /// noticed the outage, its records fail together when the newest one times out.
     #[must_use]
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
         self.settings.config.delivery_timeout = timeout;
         self
     }
 
-    /// How the partition is computed from the key (partitioner; like Kafka's Java client). [`KeyPartitioner::ConsistentRandom`]
-    /// chooses the same partitions as librdkafka by default.
+    /// How the partition is computed from the key (partitioner; like Kafka's Java client).
+    /// [`KeyPartitioner::ConsistentRandom`] chooses the same partitions as librdkafka by default.
     #[must_use]
     pub fn key_partitioner(mut self, partitioner: KeyPartitioner) -> Self {
         self.settings.config.key_partitioner = partitioner;
@@ -121,15 +129,16 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// Adds an interceptor, which is called for every record. Interceptors are called in the order in which
-    /// they were added.
+    /// Adds an interceptor, which is called for every record. Interceptors are called in the order
+    /// in which they were added.
     #[must_use]
     pub fn interceptor(mut self, interceptor: impl ProducerInterceptor + 'static) -> Self {
         self.extensions.interceptors.push(interceptor);
         self
     }
 
-    /// Turns off what Kafka's producer does not do, for tests that compare both. Call it after all settings.
+    /// Turns off what Kafka's producer does not do, for tests that compare both. Call it after all
+    /// settings.
     #[doc(hidden)]
     #[must_use]
     pub fn without_inventions(mut self) -> Self {
@@ -137,7 +146,8 @@ impl<P: From<Producer>> ProducerBuilder<P> {
         self
     }
 
-    /// Starts the producer. It connects later, so an unreachable cluster delays the first `send`, but not this call.
+    /// Starts the producer. It connects later, so an unreachable cluster delays the first `send`,
+    /// but not this call.
     ///
     /// # Errors
     /// A setting is invalid, settings contradict each other, or the system cannot start a thread.
@@ -164,8 +174,8 @@ impl<P: From<Producer>> ProducerBuilder<P> {
 }
 
 impl Producer {
-    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as `host:port,host:port`, or a
-    /// [`ClientConfig`].
+    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as
+    /// `host:port,host:port`, or a [`ClientConfig`].
     pub fn builder(cluster: impl Into<ClientConfig>) -> ProducerBuilder {
         ProducerBuilder::new(cluster.into())
     }
@@ -179,15 +189,25 @@ impl Producer {
         crate::properties::set_all(builder, properties, ProducerBuilder::set)
     }
 
-    pub(crate) fn start(config: ProducerConfig, channels: ChannelBuilder<impl Connector>) -> Result<Self> {
+    pub(crate) fn start(
+        config: ProducerConfig,
+        channels: ChannelBuilder<impl Connector>,
+    ) -> Result<Self> {
         let clock = Arc::new(Clock::new());
         let max_frame = config.client.max_response_size;
-        let (engine, shared) = ProducerEngine::new(config, clock.machine.random_seed(), clock.now());
+        let (engine, shared) =
+            ProducerEngine::new(config, clock.machine.random_seed(), clock.now());
         let append_clock = Arc::clone(&clock);
         shared.accumulator().set_clock(move || append_clock.now());
         let signal = Arc::clone(shared.signal());
-        let driver =
-            driver::spawn("milena-producer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+        let driver = driver::spawn(
+            "milena-producer",
+            engine,
+            signal,
+            Arc::clone(&clock),
+            channels,
+            max_frame,
+        )?;
         Ok(Self::new(shared, clock, driver))
     }
 }

@@ -40,11 +40,12 @@ use crate::process::fork_error;
 /// # }
 /// ```
 ///
-/// To send many records from one task, queue them with [`send`](Self::send) and await their deliveries later.
+/// To send many records from one task, queue them with [`send`](Self::send) and await their
+/// deliveries later.
 ///
-/// Cloning is cheap, and all clones are the same producer. When the last clone is dropped, the producer closes in the background.
-/// It still sends the queued records within delivery.timeout.ms, unless the process ends before. Call [`close`](Self::close) to
-/// wait for them.
+/// Cloning is cheap, and all clones are the same producer. When the last clone is dropped, the
+/// producer closes in the background. It still sends the queued records within delivery.timeout.ms,
+/// unless the process ends before. Call [`close`](Self::close) to wait for them.
 #[derive(Clone, Debug)]
 pub struct Producer {
     pub(crate) shared: Arc<ProducerShared>,
@@ -66,7 +67,8 @@ pub(super) struct Extensions {
     pub(super) interceptors: Interceptors,
 }
 
-/// The response of the program's partitioner for one record. The partitioner may have state, so it is asked only once.
+/// The response of the program's partitioner for one record. The partitioner may have state, so it
+/// is asked only once.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PartitionChoice {
     is_made: bool,
@@ -91,11 +93,12 @@ impl Drop for CloseOnDrop {
             return;
         }
         let records = self.shared.accumulator().incomplete_records();
-        if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing() {
+        if records > 0 && self.shared.transactions().is_none() && !self.shared.client().is_closing()
+        {
             tracing::warn!(
                 records,
-                "a producer was dropped with unsent records: they are lost if the process ends now. Close \
-                 the producer to wait for them"
+                "a producer was dropped with unsent records: they are lost if the process ends \
+                 now. Close the producer to wait for them"
             );
         }
         self.shared.begin_close(self.clock.now() + self.shared.config().delivery_timeout);
@@ -104,11 +107,24 @@ impl Drop for CloseOnDrop {
 
 impl Producer {
     /// Creates the producer for a running driver.
-    pub(super) fn new(shared: Arc<ProducerShared>, clock: Arc<Clock>, driver: DriverHandle) -> Self {
+    pub(super) fn new(
+        shared: Arc<ProducerShared>,
+        clock: Arc<Clock>,
+        driver: DriverHandle,
+    ) -> Self {
         let max_block = shared.config().max_block;
-        let closer = Arc::new(CloseOnDrop { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
+        let closer =
+            Arc::new(CloseOnDrop { shared: Arc::clone(&shared), clock: Arc::clone(&clock) });
         let max_record_size = shared.config().max_request_size;
-        Self { shared, clock, driver, max_block, max_record_size, extensions: None, _closer: closer }
+        Self {
+            shared,
+            clock,
+            driver,
+            max_block,
+            max_record_size,
+            extensions: None,
+            _closer: closer,
+        }
     }
 
     /// Returns a clone that also accepts records above max.request.size.
@@ -117,19 +133,23 @@ impl Producer {
         Self { max_record_size: usize::MAX, ..self.clone() }
     }
 
-    /// Sends a record without lingering, and returns its partition and offset when the broker has acknowledged it.
+    /// Sends a record without lingering, and returns its partition and offset when the broker has
+    /// acknowledged it.
     ///
-    /// Use this where a task cannot continue without the acknowledgement, as in the handler of an HTTP request. If the record's broker is
-    /// idle, the record is sent at once. If a request is in flight, the record waits for the response, but no longer than one from
-    /// [`send`](Self::send) would. So concurrent callers still share batches and requests.
+    /// Use this where a task cannot continue without the acknowledgement, as in the handler of an
+    /// HTTP request. If the record's broker is idle, the record is sent at once. If a request is in
+    /// flight, the record waits for the response, but no longer than one from [`send`](Self::send)
+    /// would. So concurrent callers still share batches and requests.
     ///
-    /// Dropping this future, for example after a timeout, does not cancel a record that is queued already. That record may still be written,
-    /// and if it fails, [`close`](Self::close) returns its error.
+    /// Dropping this future, for example after a timeout, does not cancel a record that is queued
+    /// already. That record may still be written, and if it fails, [`close`](Self::close) returns
+    /// its error.
     ///
     /// franz-go: `ProduceSync`. Java's `send(record).get()` always waits for linger.ms.
     ///
     /// # Errors
-    /// The record was not queued, or not delivered. [`Error::maybe_written`] says whether a broker may have it nevertheless.
+    /// The record was not queued, or not delivered. [`Error::maybe_written`] says whether a broker
+    /// may have it nevertheless.
     pub async fn send_and_wait(&self, record: Record<'_>) -> Result<RecordMetadata> {
         let delivery = self.send(record).await?;
         self.wait_without_linger(delivery).await
@@ -142,14 +162,15 @@ impl Producer {
 
     /// Queues a record, and returns a future of its delivery. Copies the record's bytes.
     ///
-    /// The record's batch waits for more records for up to linger.ms, even if you await the delivery at once. In that case, use
-    /// [`send_and_wait`](Self::send_and_wait).
+    /// The record's batch waits for more records for up to linger.ms, even if you await the
+    /// delivery at once. In that case, use [`send_and_wait`](Self::send_and_wait).
     ///
-    /// This rarely waits: only while the topic's metadata is missing or buffer.memory is full, and for at most max.block.ms. If
-    /// this future is dropped before it completes, the record is not queued.
+    /// This rarely waits: only while the topic's metadata is missing or buffer.memory is full, and
+    /// for at most max.block.ms. If this future is dropped before it completes, the record is not
+    /// queued.
     ///
-    /// With the feature `opentelemetry`, the global propagator writes the current context into the headers. It replaces that of a
-    /// forwarded record.
+    /// With the feature `opentelemetry`, the global propagator writes the current context into the
+    /// headers. It replaces that of a forwarded record.
     ///
     /// ```compile_fail
     /// #![deny(unused_must_use)]
@@ -179,9 +200,9 @@ impl Producer {
     /// Like [`send`](Self::send), but never waits.
     ///
     /// # Errors
-    /// [`ErrorKind::WouldBlock`] if the topic's metadata is missing or the buffer is full; otherwise like
-    /// [`send`](Self::send). An error of the topic or partition is the last one that a broker returned. In all these cases,
-    /// the producer requests the metadata again.
+    /// [`ErrorKind::WouldBlock`] if the topic's metadata is missing or the buffer is full;
+    /// otherwise like [`send`](Self::send). An error of the topic or partition is the last one that
+    /// a broker returned. In all these cases, the producer requests the metadata again.
     pub fn try_send(&self, record: Record<'_>) -> Result<Delivery> {
         self.clock.process.check()?;
         let mut choice = PartitionChoice::default();
@@ -191,7 +212,8 @@ impl Producer {
         self.try_send_aged(record, choice, Duration::ZERO).map_err(Error::of_producer)
     }
 
-    /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms and delivery.timeout.ms.
+    /// Like [`try_send`](Self::try_send). If the record opens a batch, `age` counts for linger.ms
+    /// and delivery.timeout.ms.
     pub(crate) fn try_send_aged(
         &self,
         record: Record<'_>,
@@ -212,7 +234,8 @@ impl Producer {
         }
     }
 
-    /// Requests missing metadata without waiting. Returns the last error of the topic or partition, or else `WouldBlock`.
+    /// Requests missing metadata without waiting. Returns the last error of the topic or partition,
+    /// or else `WouldBlock`.
     pub(crate) fn request_metadata(&self, topic: &str, partition: Option<i32>) -> Error {
         let (metadata, now) = (self.shared.metadata(), self.clock.now());
         let mut wait = MetadataWait::new(topic, partition, Instant::FAR_FUTURE);
@@ -223,8 +246,9 @@ impl Producer {
         error.map_or_else(would_block, |error| Error::of_metadata(&error, &metadata.view()))
     }
 
-    /// Queues records in order, and returns their deliveries. Waits like [`send`](Self::send). If this future is dropped before
-    /// it completes, only some of the records are queued, starting with the first.
+    /// Queues records in order, and returns their deliveries. Waits like [`send`](Self::send). If
+    /// this future is dropped before it completes, only some of the records are queued, starting
+    /// with the first.
     ///
     /// ```no_run
     /// # async fn run(producer: milena::Producer) -> milena::Result<()> {
@@ -237,11 +261,13 @@ impl Producer {
     /// ```
     ///
     /// # Errors
-    /// A record was not queued, and the later ones were not tried. The records before it are queued, and will be sent:
-    /// [`Deliveries::take_from`] returns their deliveries, and [`Error::maybe_written`] is true if there are any.
-    // As an `async fn`, this would leave it to the caller to prove that the iterator is `Send`. Under `tokio::spawn`, the compiler cannot
-    // prove that for a closure that returns a borrowed record, and reports "implementation of `FnOnce` is not general enough". Collecting
-    // the records would avoid that too, but would read the whole iterator without backpressure.
+    /// A record was not queued, and the later ones were not tried. The records before it are
+    /// queued, and will be sent: [`Deliveries::take_from`] returns their deliveries, and
+    /// [`Error::maybe_written`] is true if there are any.
+    // As an `async fn`, this would leave it to the caller to prove that the iterator is `Send`.
+    // Under `tokio::spawn`, the compiler cannot prove that for a closure that returns a borrowed
+    // record, and reports "implementation of `FnOnce` is not general enough". Collecting the
+    // records would avoid that too, but would read the whole iterator without backpressure.
     pub fn send_all<'a>(
         &self,
         records: impl IntoIterator<Item = Record<'a>, IntoIter: Send>,
@@ -259,8 +285,8 @@ impl Producer {
         }
     }
 
-    /// Returns the partitions of a topic, sorted by id. If auto.create.topics.enable is set on the brokers, this can create the
-    /// topic, like `send`. Dropping the future has no effect.
+    /// Returns the partitions of a topic, sorted by id. If auto.create.topics.enable is set on the
+    /// brokers, this can create the topic, like `send`. Dropping the future has no effect.
     ///
     /// # Errors
     /// The topic does not exist, or its metadata was not available within max.block.ms.
@@ -271,29 +297,31 @@ impl Producer {
         Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()))
     }
 
-    /// Waits until all records that are queued now are acknowledged or have failed. Sends batches without waiting for linger.ms.
-    /// Dropping the future only ends the wait.
+    /// Waits until all records that are queued now are acknowledged or have failed. Sends batches
+    /// without waiting for linger.ms. Dropping the future only ends the wait.
     ///
     /// # Errors
-    /// Some of these records were not delivered. The message says how many, and includes the error of the first one. Records that have
-    /// failed before this call do not count: their [`Delivery`] or [`close`](Self::close) returns the error.
+    /// Some of these records were not delivered. The message says how many, and includes the error
+    /// of the first one. Records that have failed before this call do not count: their [`Delivery`]
+    /// or [`close`](Self::close) returns the error.
     pub async fn flush(&self) -> Result<()> {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));
         }
         let _timer = self.meter().time(SensorId::FlushTime);
         let _mark = WaitMark::for_producer();
-        // This waits for whole batches, and so also for records that join an open batch after the call. If their partition has no
-        // leader, that can take twice delivery.timeout.ms.
+        // This waits for whole batches, and so also for records that join an open batch after the
+        // call. If their partition has no leader, that can take twice delivery.timeout.ms.
         self.shared.flush().await.map_err(Error::from)
     }
 
-    /// Closes the producer: refuses new records, sends the queued ones for at most `timeout`, and fails the rest. Callers that
-    /// wait in [`send`](Self::send) get an error. If this future is dropped, the producer closes in the background.
+    /// Closes the producer: refuses new records, sends the queued ones for at most `timeout`, and
+    /// fails the rest. Callers that wait in [`send`](Self::send) get an error. If this future is
+    /// dropped, the producer closes in the background.
     ///
     /// # Errors
-    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not awaited. The message says how many, and
-    /// includes the first error.
+    /// Some records were not delivered: queued ones, or earlier ones whose [`Delivery`] was not
+    /// awaited. The message says how many, and includes the first error.
     pub async fn close(&self, timeout: Duration) -> Result<()> {
         if self.clock.process.is_forked() {
             return Err(fork_error(true));
@@ -305,7 +333,10 @@ impl Producer {
         let failures = flush.await.err().into_iter().chain(self.shared.unread_failures());
         let failed = failures.reduce(|one, other| {
             let maybe_written = one.maybe_written || other.maybe_written;
-            Undelivered { maybe_written, ..std::cmp::max_by_key(one, other, |failed| failed.records) }
+            Undelivered {
+                maybe_written,
+                ..std::cmp::max_by_key(one, other, |failed| failed.records)
+            }
         });
         failed.map_or(Ok(()), |failed| Err(Error::from(failed)))
     }
@@ -323,7 +354,8 @@ impl Producer {
         self.meter().snapshot()
     }
 
-    /// Returns the number of records that are queued or in flight. It shows the simulation when `send_and_wait` has queued its record.
+    /// Returns the number of records that are queued or in flight. It shows the simulation when
+    /// `send_and_wait` has queued its record.
     #[cfg(feature = "simulation")]
     #[doc(hidden)]
     pub fn incomplete_records(&self) -> usize {
@@ -339,9 +371,14 @@ impl Producer {
         MetadataWatch::new(self.shared.metadata().clone(), Arc::clone(&self.clock))
     }
 
-    /// The fast path of `send`, for a known topic and an open batch with room. None if `send` needs the slow path.
+    /// The fast path of `send`, for a known topic and an open batch with room. None if `send` needs
+    /// the slow path.
     #[inline]
-    fn append_to_open(&self, record: &Record<'_>, choice: &mut PartitionChoice) -> Option<Delivery> {
+    fn append_to_open(
+        &self,
+        record: &Record<'_>,
+        choice: &mut PartitionChoice,
+    ) -> Option<Delivery> {
         #[cfg(feature = "opentelemetry")]
         if crate::trace_context::is_active() {
             return None;
@@ -362,7 +399,8 @@ impl Producer {
 
     #[inline]
     fn append_placed(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<Delivery> {
-        let timestamp = record.timestamp.unwrap_or_else(|| self.clock.wall_millis(self.clock.now()));
+        let timestamp =
+            record.timestamp.unwrap_or_else(|| self.clock.wall_millis(self.clock.now()));
         let delivery = self.shared.accumulator().append_to_open(topic, record, timestamp)?;
         Some(Delivery::new(delivery, self.clock.process))
     }
@@ -377,10 +415,14 @@ impl Producer {
     ) -> Result<Option<Append>> {
         let view = self.shared.metadata().view();
         let Some(topic) = view.cluster.topic(record.topic) else { return Ok(None) };
-        let record =
-            self.extensions.as_ref().map_or(*record, |extensions| extensions.place(record, topic, choice));
+        let record = self
+            .extensions
+            .as_ref()
+            .map_or(*record, |extensions| extensions.place(record, topic, choice));
         // The partition may be newer than the metadata, so the caller waits for newer metadata.
-        if topic.partitions.is_empty() || record.partition.is_some_and(|p| topic.partition(p).is_none()) {
+        if topic.partitions.is_empty()
+            || record.partition.is_some_and(|p| topic.partition(p).is_none())
+        {
             return Ok(None);
         }
         let timestamp = record.timestamp.unwrap_or_else(|| self.clock.wall_millis(now));
@@ -394,7 +436,11 @@ impl Producer {
         )?))
     }
 
-    async fn send_slowly(&self, record: Record<'_>, mut choice: PartitionChoice) -> Result<Box<Delivery>> {
+    async fn send_slowly(
+        &self,
+        record: Record<'_>,
+        mut choice: PartitionChoice,
+    ) -> Result<Box<Delivery>> {
         let headers = self.intercept(&record);
         let record = with_headers(record, headers.as_ref());
         let started = self.clock.now();
@@ -425,7 +471,8 @@ impl Producer {
         }
     }
 
-    /// Adds the trace context, and calls the interceptors. Returns all headers of the record, unless there is nothing to add.
+    /// Adds the trace context, and calls the interceptors. Returns all headers of the record,
+    /// unless there is nothing to add.
     fn intercept(&self, record: &Record<'_>) -> Option<Headers> {
         #[cfg(feature = "opentelemetry")]
         let traced = crate::trace_context::inject(record);
@@ -456,7 +503,8 @@ impl Producer {
 
     fn buffer_full(&self, wait: &MemoryWait) -> AppendError {
         self.meter().count(SensorId::BufferExhausted);
-        let (pool, needed, waited) = (self.shared.accumulator().pool(), wait.needed(), self.max_block);
+        let (pool, needed, waited) =
+            (self.shared.accumulator().pool(), wait.needed(), self.max_block);
         match wait.unavailable_reason() {
             Some(reason) => {
                 AppendError::UnavailableMemoryFull { reason, needed, share: pool.share(), waited }
@@ -468,10 +516,17 @@ impl Producer {
 
 impl Extensions {
     /// Returns the record with the partition from the program's partitioner.
-    fn place<'a>(&self, record: &Record<'a>, topic: &TopicInfo, choice: &mut PartitionChoice) -> Record<'a> {
+    fn place<'a>(
+        &self,
+        record: &Record<'a>,
+        topic: &TopicInfo,
+        choice: &mut PartitionChoice,
+    ) -> Record<'a> {
         if !choice.is_made && record.partition.is_none() && !topic.partitions.is_empty() {
-            let partition =
-                self.partitioner.as_ref().and_then(|partitioner| partitioner.partition(record, topic));
+            let partition = self
+                .partitioner
+                .as_ref()
+                .and_then(|partitioner| partitioner.partition(record, topic));
             *choice = PartitionChoice { is_made: true, partition };
         }
         choice.apply_to(record)
@@ -544,7 +599,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn waiting_callers_get_an_error_when_the_driver_panics() -> Result<(), Box<dyn std::error::Error>> {
+    async fn waiting_callers_get_an_error_when_the_driver_panics()
+    -> Result<(), Box<dyn std::error::Error>> {
         // A listener that accepts connections but never answers.
         let broker = std::net::TcpListener::bind("127.0.0.1:0")?;
         let mut config = ProducerConfig::default();

@@ -52,7 +52,8 @@ impl Delivery {
         self.queued.partition()
     }
 
-    /// Returns how often the record was sent: 0 while it is queued. A record that failed after 0 attempts was not written.
+    /// Returns how often the record was sent: 0 while it is queued. A record that failed after 0
+    /// attempts was not written.
     pub fn attempts(&self) -> u32 {
         self.queued.attempts()
     }
@@ -96,8 +97,8 @@ impl Drop for Delivery {
     }
 }
 
-/// The deliveries of many records, without a task or an allocation for each. Returns the results in the order of
-/// sending.
+/// The deliveries of many records, without a task or an allocation for each. Returns the results in
+/// the order of sending.
 ///
 /// ```no_run
 /// # async fn run(producer: milena::Producer, lines: Vec<String>) -> milena::Result<()> {
@@ -136,8 +137,9 @@ impl Deliveries {
         Self::default()
     }
 
-    /// After an error of [`Producer::send_all`](crate::Producer::send_all): returns the deliveries of the records that were queued before
-    /// the refused one. The number of these deliveries is the index of that record.
+    /// After an error of [`Producer::send_all`](crate::Producer::send_all): returns the deliveries
+    /// of the records that were queued before the refused one. The number of these deliveries is
+    /// the index of that record.
     ///
     /// None if no record was queued, and after the first call with this error or a clone of it.
     pub fn take_from(error: &Error) -> Option<Self> {
@@ -149,8 +151,11 @@ impl Deliveries {
         if self.is_empty() {
             return error;
         }
-        let cause =
-            PartlyQueued { queued: self.len(), error: error.clone(), deliveries: Mutex::new(Some(self)) };
+        let cause = PartlyQueued {
+            queued: self.len(),
+            error: error.clone(),
+            deliveries: Mutex::new(Some(self)),
+        };
         error.with_text(cause).with_maybe_written(true)
     }
 
@@ -178,7 +183,8 @@ impl Deliveries {
         Some(outcome)
     }
 
-    /// Waits for the result of the oldest record. None if there are no deliveries. If this future is dropped, no result is lost.
+    /// Waits for the result of the oldest record. None if there are no deliveries. If this future
+    /// is dropped, no result is lost.
     pub async fn next(&mut self) -> Option<Result<RecordMetadata>> {
         poll_fn(|cx| self.poll_oldest(cx)).await
     }
@@ -186,7 +192,8 @@ impl Deliveries {
     /// Waits for all results. Dropping the future does not cancel the records.
     ///
     /// # Errors
-    /// The error of the first record that was not delivered. It is returned when all records have a result.
+    /// The error of the first record that was not delivered. It is returned when all records have a
+    /// result.
     pub async fn all(mut self) -> Result<()> {
         let mut all = Ok(());
         while let Some(outcome) = self.next().await {

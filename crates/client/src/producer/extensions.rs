@@ -1,4 +1,5 @@
-//! [`ProducerInterceptor`] and [`Partitioner`]: code of the program that is called for every record.
+//! [`ProducerInterceptor`] and [`Partitioner`]: code of the program that is called for every
+//! record.
 
 use std::fmt::Debug;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,8 +12,8 @@ use milena_protocol::records::{Header, Headers};
 
 use crate::error::{Error, Result};
 
-/// Is called for every record of a producer, when it is sent and when it is acknowledged or has failed. Use
-/// it for tracing and audits.
+/// Is called for every record of a producer, when it is sent and when it is acknowledged or has
+/// failed. Use it for tracing and audits.
 ///
 /// ```
 /// use milena::producer::{HeaderSink, ProducerInterceptor};
@@ -34,9 +35,14 @@ pub trait ProducerInterceptor: Send + Sync + Debug {
     /// `send` calls this on the caller's thread. It can add headers.
     fn on_send(&self, _record: &Record<'_>, _headers: &mut HeaderSink) {}
 
-    /// The client calls this once per record, when it is acknowledged or has failed. It runs on the client's own thread, so it
-    /// must not block.
-    fn on_acknowledgement(&self, _record: &RecordInfo<'_>, _outcome: Result<&RecordMetadata, &Error>) {}
+    /// The client calls this once per record, when it is acknowledged or has failed. It runs on the
+    /// client's own thread, so it must not block.
+    fn on_acknowledgement(
+        &self,
+        _record: &RecordInfo<'_>,
+        _outcome: Result<&RecordMetadata, &Error>,
+    ) {
+    }
 }
 
 /// The topic and partition of a record that was acknowledged or has failed.
@@ -88,7 +94,8 @@ impl BatchObserver for Interceptors {
     fn batch_completed(&self, batch: &CompletedBatch<'_>) {
         let info = RecordInfo { topic: batch.topic(), partition: batch.partition() };
         for outcome in batch.outcomes() {
-            let outcome = outcome.map_err(|error| Error::of_delivery(&error, batch.maybe_written()));
+            let outcome =
+                outcome.map_err(|error| Error::of_delivery(&error, batch.maybe_written()));
             for interceptor in &self.0 {
                 let call = || interceptor.on_acknowledgement(&info, outcome.as_ref());
                 if catch_unwind(AssertUnwindSafe(call)).is_err() {
@@ -121,9 +128,11 @@ impl BatchObserver for Interceptors {
 /// # Ok::<_, milena::Error>(())
 /// ```
 pub trait Partitioner: Send + Sync + Debug {
-    /// Returns the partition of a record that has none, or [`None`] to let the producer choose. If the topic does not have this
-    /// partition, even after a refresh, `send` fails with [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
+    /// Returns the partition of a record that has none, or [`None`] to let the producer choose. If
+    /// the topic does not have this partition, even after a refresh, `send` fails with
+    /// [`ErrorKind::UnknownPartition`](crate::ErrorKind::UnknownPartition).
     ///
-    /// `send` and `try_send` call this at most once, on the caller's thread. The topic has at least one partition.
+    /// `send` and `try_send` call this at most once, on the caller's thread. The topic has at least
+    /// one partition.
     fn partition(&self, record: &Record<'_>, topic: &TopicInfo) -> Option<i32>;
 }

@@ -25,8 +25,8 @@ pub struct TransactionalProducerBuilder {
 }
 
 impl ProducerBuilder {
-    /// Makes the producer transactional (transactional.id). Each running instance of a program needs its own id, and should keep it
-    /// after a restart.
+    /// Makes the producer transactional (transactional.id). Each running instance of a program
+    /// needs its own id, and should keep it after a restart.
     pub fn transactional(self, id: impl AsRef<str>) -> TransactionalProducerBuilder {
         TransactionalProducerBuilder {
             producer: self.set("transactional.id", id.as_ref()),
@@ -42,24 +42,27 @@ impl TransactionalProducerBuilder {
         Self { producer: self.producer.set(key, value), ..self }
     }
 
-    /// The time from the first request of a transaction until the coordinator aborts it (transaction.timeout.ms; 60 s).
+    /// The time from the first request of a transaction until the coordinator aborts it
+    /// (transaction.timeout.ms; 60 s).
     #[must_use]
     pub fn transaction_timeout(self, timeout: Duration) -> Self {
         self.set("transaction.timeout.ms", &timeout.as_millis().to_string())
     }
 
-    /// Enables two-phase commits, and keeps the open transaction of an earlier instance (KIP-939). Call
-    /// [`TransactionalProducer::complete`] before the first transaction.
+    /// Enables two-phase commits, and keeps the open transaction of an earlier instance (KIP-939).
+    /// Call [`TransactionalProducer::complete`] before the first transaction.
     #[must_use]
     pub fn keep_prepared(self) -> Self {
         Self { keeps_prepared: true, ..self.set("transaction.two.phase.commit.enable", "true") }
     }
 
-    /// Starts the producer. This fences earlier producers with the same id, and waits until their open transaction is aborted. If this
-    /// future is dropped, they may be fenced anyway. Kafka: `initTransactions`.
+    /// Starts the producer. This fences earlier producers with the same id, and waits until their
+    /// open transaction is aborted. If this future is dropped, they may be fenced anyway. Kafka:
+    /// `initTransactions`.
     ///
     /// # Errors
-    /// A setting is invalid, the client has no permission to the id, or the coordinator has not answered within max.block.ms.
+    /// A setting is invalid, the client has no permission to the id, or the coordinator has not
+    /// answered within max.block.ms.
     pub async fn build(self) -> Result<TransactionalProducer> {
         let producer = self.producer.start()?;
         let Some(handle) = producer.shared.transactions().cloned() else {
@@ -72,7 +75,8 @@ impl TransactionalProducerBuilder {
     }
 }
 
-/// Sends records in transactions. Consumers with `isolation.level=read_committed` get all records of a transaction, or none.
+/// Sends records in transactions. Consumers with `isolation.level=read_committed` get all records
+/// of a transaction, or none.
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
@@ -87,8 +91,9 @@ impl TransactionalProducerBuilder {
 /// # }
 /// ```
 ///
-/// [`Error`] explains how to continue after an error. To process the records of a consumer exactly once, use a
-/// [`TransactSession`](crate::producer::TransactSession). Without async, wrap the calls in [`blocking::wait`](crate::blocking::wait).
+/// [`Error`] explains how to continue after an error. To process the records of a consumer exactly
+/// once, use a [`TransactSession`](crate::producer::TransactSession). Without async, wrap the calls
+/// in [`blocking::wait`](crate::blocking::wait).
 #[derive(Debug)]
 pub struct TransactionalProducer {
     producer: Producer,
@@ -107,8 +112,8 @@ impl TransactionalProducer {
         }
     }
 
-    /// Begins a transaction. It sends no request, and waits only for the end of a transaction that was dropped. Dropping this future
-    /// has no effect.
+    /// Begins a transaction. It sends no request, and waits only for the end of a transaction that
+    /// was dropped. Dropping this future has no effect.
     ///
     /// There is one transaction at a time:
     ///
@@ -121,8 +126,9 @@ impl TransactionalProducer {
     /// ```
     ///
     /// # Errors
-    /// The producer has failed, or the dropped transaction has not ended within max.block.ms. [`ErrorKind::Aborted`] means that
-    /// its commit was in progress and has failed. The next call then begins a transaction.
+    /// The producer has failed, or the dropped transaction has not ended within max.block.ms.
+    /// [`ErrorKind::Aborted`] means that its commit was in progress and has failed. The next call
+    /// then begins a transaction.
     pub async fn begin(&mut self) -> Result<Transaction<'_>> {
         self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnBeginTime);
@@ -131,21 +137,27 @@ impl TransactionalProducer {
         Ok(Transaction::new(self))
     }
 
-    /// Ends the prepared transaction, if there is one (KIP-939). Commits it if it is `decided`, which is the last value of
-    /// [`Transaction::prepare`] that the application has stored. Aborts any other. If this future is dropped, call it again to continue.
+    /// Ends the prepared transaction, if there is one (KIP-939). Commits it if it is `decided`,
+    /// which is the last value of [`Transaction::prepare`] that the application has stored. Aborts
+    /// any other. If this future is dropped, call it again to continue.
     ///
     /// # Errors
-    /// No transaction is prepared, and the producer was built without `keep_prepared`. Otherwise like [`Transaction::commit`].
-    pub async fn complete(&mut self, decided: Option<PreparedTransaction>) -> Result<PreparedOutcome> {
+    /// No transaction is prepared, and the producer was built without `keep_prepared`. Otherwise
+    /// like [`Transaction::commit`].
+    pub async fn complete(
+        &mut self,
+        decided: Option<PreparedTransaction>,
+    ) -> Result<PreparedOutcome> {
         self.producer.clock.process.check()?;
-        let decided =
-            decided.map(|decided| ProducerIdentity { id: decided.producer_id, epoch: decided.epoch });
+        let decided = decided
+            .map(|decided| ProducerIdentity { id: decided.producer_id, epoch: decided.epoch });
         match self.handle.complete(decided).await? {
             Some(true) => Ok(PreparedOutcome::Committed),
             Some(false) => Ok(PreparedOutcome::Aborted),
             None if self.keeps_prepared => Ok(PreparedOutcome::NothingPrepared),
             None => {
-                let text = "no transaction is prepared: without `keep_prepared`, `build` aborts an earlier producer's transaction";
+                let text = "no transaction is prepared: without `keep_prepared`, `build` aborts an \
+                    earlier producer's transaction";
                 Err(Error::new(ErrorKind::Config, text))
             }
         }
@@ -169,11 +181,12 @@ impl TransactionalProducer {
         self.producer.metadata()
     }
 
-    /// Waits for the end of a dropped transaction for at most `timeout`, and closes the connections. If this future or the producer is
-    /// dropped, that happens in the background.
+    /// Waits for the end of a dropped transaction for at most `timeout`, and closes the
+    /// connections. If this future or the producer is dropped, that happens in the background.
     ///
     /// # Errors
-    /// The transaction has failed or has not ended. It then stays open until its timeout, or until the next producer with this id starts.
+    /// The transaction has failed or has not ended. It then stays open until its timeout, or until
+    /// the next producer with this id starts.
     pub async fn close(self, timeout: Duration) -> Result<()> {
         self.producer.clock.process.check()?;
         let Producer { shared, clock, driver, .. } = &self.producer;
@@ -181,7 +194,8 @@ impl TransactionalProducer {
         let ended = shared.client().until(deadline, self.handle.finish_abandoned()).await;
         shared.begin_close(deadline);
         driver.ended().await;
-        let text = || format!("close timed out after {timeout:?} waiting for the end of a transaction");
+        let text =
+            || format!("close timed out after {timeout:?} waiting for the end of a transaction");
         Ok(ended.ok_or_else(|| Error::new(ErrorKind::Timeout, text()))??)
     }
 }
@@ -192,13 +206,15 @@ impl TransactionalProducer {
 pub enum PreparedOutcome {
     /// The prepared transaction was the decided one, and is committed.
     Committed,
-    /// The prepared transaction was not the one that the program had decided to commit, so it is aborted.
+    /// The prepared transaction was not the one that the program had decided to commit, so it is
+    /// aborted.
     Aborted,
     /// The last transaction had ended before.
     NothingPrepared,
 }
 
-/// Identifies a prepared transaction. The application stores it in the other system of the two-phase commit. Kafka: `PreparedTxnState`.
+/// Identifies a prepared transaction. The application stores it in the other system of the
+/// two-phase commit. Kafka: `PreparedTxnState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PreparedTransaction {
@@ -215,7 +231,8 @@ impl PreparedTransaction {
     }
 }
 
-/// An open transaction. If it is dropped before [`commit`](Self::commit) is called, it is aborted in the background.
+/// An open transaction. If it is dropped before [`commit`](Self::commit) is called, it is aborted
+/// in the background.
 ///
 /// It has the `tracing` span `transaction`, with the fields `transactional_id` and `outcome`.
 ///
@@ -240,7 +257,9 @@ pub struct Transaction<'a> {
 
 impl<'a> Transaction<'a> {
     /// Wraps the transaction that the caller has begun.
-    pub(crate) fn new(TransactionalProducer { producer, handle, .. }: &'a TransactionalProducer) -> Self {
+    pub(crate) fn new(
+        TransactionalProducer { producer, handle, .. }: &'a TransactionalProducer,
+    ) -> Self {
         let transactional_id = producer.shared.config().transactional_id.as_deref();
         Self {
             producer,
@@ -249,7 +268,8 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Queues a record, like [`Producer::send`]. The commit waits for its delivery. If this future is dropped, the record is not queued.
+    /// Queues a record, like [`Producer::send`]. The commit waits for its delivery. If this future
+    /// is dropped, the record is not queued.
     ///
     /// # Errors
     /// The record was not queued, and the transaction cannot be committed.
@@ -257,7 +277,8 @@ impl<'a> Transaction<'a> {
         self.send_with_delivery(record).await.map(drop)
     }
 
-    /// Like [`send`](Self::send), and returns a future of the record's partition and offset. A delivered record is not committed yet.
+    /// Like [`send`](Self::send), and returns a future of the record's partition and offset. A
+    /// delivered record is not committed yet.
     ///
     /// # Errors
     /// The same as there.
@@ -270,22 +291,26 @@ impl<'a> Transaction<'a> {
         })
     }
 
-    /// Adds the positions of a [`GroupConsumer`](crate::GroupConsumer) to the transaction. The commit then covers all records that its
-    /// polls have returned, including those that are not [stored](GroupControl::store). If this future is dropped, the offsets are
-    /// still sent.
+    /// Adds the positions of a [`GroupConsumer`](crate::GroupConsumer) to the transaction. The
+    /// commit then covers all records that its polls have returned, including those that are not
+    /// [stored](GroupControl::store). If this future is dropped, the offsets are still sent.
     ///
-    /// After an abort, call [`GroupControl::rewind`] to get these records again. A seek forgets the old position, so seek only between
-    /// transactions.
+    /// After an abort, call [`GroupControl::rewind`] to get these records again. A seek forgets the
+    /// old position, so seek only between transactions.
     ///
     /// # Errors
-    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit or [partition readers](crate::GroupConsumer::into_partitions), has
-    /// lost partitions whose records are not committed, or if the offsets would overtake a
-    /// [rebalance callback](crate::consumer::RebalanceListener#commits). Otherwise like [`commit`](Self::commit).
+    /// [`ErrorKind::Aborted`] if the consumer uses auto-commit or [partition
+    /// readers](crate::GroupConsumer::into_partitions), has lost partitions whose records are not
+    /// committed, or if the offsets would overtake a [rebalance
+    /// callback](crate::consumer::RebalanceListener#commits). Otherwise like
+    /// [`commit`](Self::commit).
     pub async fn send_offsets(&mut self, consumer: &impl AsRef<GroupControl>) -> Result<()> {
         self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnSendOffsetsTime);
         match consumer.as_ref().committing_handle().transaction_offsets() {
-            Ok(offsets) => Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?),
+            Ok(offsets) => {
+                Ok(self.handle.send_offsets(offsets).instrument(self.span.clone()).await?)
+            }
             Err(failure) => {
                 self.handle.fail(failure);
                 Ok(self.handle.check_open()?)
@@ -293,14 +318,18 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Sends all records without waiting for linger.ms, waits for their acknowledgements, and commits.
+    /// Sends all records without waiting for linger.ms, waits for their acknowledgements, and
+    /// commits.
     ///
-    /// If this future is dropped, the commit continues. Only another `commit` is accepted then, which returns the result.
+    /// If this future is dropped, the commit continues. Only another `commit` is accepted then,
+    /// which returns the result.
     ///
     /// # Errors
-    /// - [`ErrorKind::Aborted`]: nothing is committed. Abort or drop the transaction, and begin another one.
+    /// - [`ErrorKind::Aborted`]: nothing is committed. Abort or drop the transaction, and begin
+    ///   another one.
     /// - [`ErrorKind::Timeout`]: max.block.ms has passed, and the commit continues. Call it again.
-    /// - An error that [is fatal](Error::is_fatal), such as [`ErrorKind::Fenced`]: the producer cannot find out the result.
+    /// - An error that [is fatal](Error::is_fatal), such as [`ErrorKind::Fenced`]: the producer
+    ///   cannot find out the result.
     pub async fn commit(&mut self) -> Result<()> {
         self.producer.clock.process.check()?;
         let _timer = self.producer.meter().time(SensorId::TxnCommitTime);
@@ -309,7 +338,8 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Aborts the transaction. Records that were not sent fail with [`ErrorKind::Aborted`]. If this future is dropped, the abort continues.
+    /// Aborts the transaction. Records that were not sent fail with [`ErrorKind::Aborted`]. If this
+    /// future is dropped, the abort continues.
     ///
     /// # Errors
     /// max.block.ms has passed, a commit is in progress, or the producer has failed.
@@ -321,8 +351,9 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The transaction then stays open, even if it
-    /// is dropped, until `commit`, `abort` or [`TransactionalProducer::complete`]. If this future is dropped, call it again to continue.
+    /// Runs the first phase of a two-phase commit: waits for all records and offsets (KIP-939). The
+    /// transaction then stays open, even if it is dropped, until `commit`, `abort` or
+    /// [`TransactionalProducer::complete`]. If this future is dropped, call it again to continue.
     ///
     /// # Errors
     /// transaction.two.phase.commit.enable is not set. Otherwise like [`commit`](Self::commit).

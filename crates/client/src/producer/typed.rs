@@ -12,11 +12,14 @@ use crate::dependency::Unavailable;
 use crate::error::{BoxError, Error, ErrorKind, Result};
 use crate::record::{Headers, Part};
 
-/// Turns keys or values into bytes. The crate `milena-schemas` has serializers for Avro, Protobuf and JSON Schema.
+/// Turns keys or values into bytes. The crate `milena-schemas` has serializers for Avro, Protobuf
+/// and JSON Schema.
 pub trait Serializer<T: ?Sized>: Send + Sync {
-    /// Appends the serialized key or value to `out.bytes`. Implement it as an `async fn`: it may wait, for example for a registry.
+    /// Appends the serialized key or value to `out.bytes`. Implement it as an `async fn`: it may
+    /// wait, for example for a registry.
     ///
-    /// Only Milena calls this method. To use a serializer, see [`Producer::typed`] and [`serialize_record`](Self::serialize_record).
+    /// Only Milena calls this method. To use a serializer, see [`Producer::typed`] and
+    /// [`serialize_record`](Self::serialize_record).
     ///
     /// # Errors
     /// The value cannot be sent to this topic.
@@ -28,8 +31,9 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
         out: &mut Serialized,
     ) -> impl Future<Output = Result<(), BoxError>> + Send;
 
-    /// Returns a copy of `record` whose key or value is `value`, for example to send it in a transaction. A header that described the
-    /// former bytes, such as the schema id of a forwarded record, is removed. Unlike a [`TypedProducer`], this allocates for each record.
+    /// Returns a copy of `record` whose key or value is `value`, for example to send it in a
+    /// transaction. A header that described the former bytes, such as the schema id of a forwarded
+    /// record, is removed. Unlike a [`TypedProducer`], this allocates for each record.
     ///
     /// # Errors
     /// An error of the serializer, as in [`TypedProducer::send`].
@@ -57,7 +61,8 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
 
 /// The output of a [`Serializer`].
 ///
-/// A program does not create one, because the bytes are only correct together with their change of the record's headers.
+/// A program does not create one, because the bytes are only correct together with their change of
+/// the record's headers.
 ///
 /// ```compile_fail,E0599
 /// let out = milena::producer::Serialized::default();
@@ -67,8 +72,8 @@ pub trait Serializer<T: ?Sized>: Send + Sync {
 pub struct Serialized {
     /// The key or the value.
     pub bytes: Vec<u8>,
-    /// A header that describes the bytes. Existing headers with this name are removed, because they described the record's previous
-    /// content.
+    /// A header that describes the bytes. Existing headers with this name are removed, because they
+    /// described the record's previous content.
     pub header_name: Option<&'static str>,
     /// The value of that header. Without one, no header is added.
     pub header_value: Option<Bytes>,
@@ -85,7 +90,8 @@ impl Serialized {
     }
 }
 
-/// A [`Producer`] that serializes values, made by [`Producer::typed`]. After [`keys`](Self::keys), it also serializes keys.
+/// A [`Producer`] that serializes values, made by [`Producer::typed`]. After [`keys`](Self::keys),
+/// it also serializes keys.
 ///
 /// ```no_run
 /// # async fn run(producer: milena::Producer) -> milena::Result<()> {
@@ -115,7 +121,8 @@ pub struct TypedProducer<V, K = ()> {
 }
 
 thread_local! {
-    /// The buffers of the last key and value. They can be reused, because `send` copies the bytes into a batch.
+    /// The buffers of the last key and value. They can be reused, because `send` copies the bytes
+    /// into a batch.
     static BUFFERS: RefCell<[Vec<u8>; 2]> = const { RefCell::new([Vec::new(), Vec::new()]) };
 }
 
@@ -145,8 +152,9 @@ impl<V, K> TypedProducer<V, K> {
     /// Like [`Producer::send`], with `value` instead of the record's value.
     ///
     /// # Errors
-    /// An error of the serializer, or one of [`Producer::send`]. The former is [`ErrorKind::Refused`], or a retriable
-    /// [`ErrorKind::Unreachable`] if a schema registry or another [`dependency`](crate::dependency()) is down.
+    /// An error of the serializer, or one of [`Producer::send`]. The former is
+    /// [`ErrorKind::Refused`], or a retriable [`ErrorKind::Unreachable`] if a schema registry or
+    /// another [`dependency`](crate::dependency()) is down.
     pub async fn send<T: ?Sized>(&self, record: Record<'_>, value: &T) -> Result<Delivery>
     where
         V: Serializer<T>,
@@ -175,7 +183,8 @@ impl<V, K> TypedProducer<V, K> {
         let mut parts = take_buffers();
         serialize(&self.keys, record.topic, Part::Key, key, &mut parts[0]).await?;
         serialize(&self.values, record.topic, Part::Value, value, &mut parts[1]).await?;
-        let sent = self.send_parts(record.key(&parts[0].bytes).value(&parts[1].bytes), &parts).await;
+        let sent =
+            self.send_parts(record.key(&parts[0].bytes).value(&parts[1].bytes), &parts).await;
         keep_buffers(parts);
         sent
     }
@@ -190,7 +199,8 @@ impl<V, K> TypedProducer<V, K> {
     {
         let mut parts = take_buffers();
         serialize(&self.keys, record.topic, Part::Key, key, &mut parts[0]).await?;
-        let sent = self.send_parts(Record { value: None, ..record.key(&parts[0].bytes) }, &parts).await;
+        let sent =
+            self.send_parts(Record { value: None, ..record.key(&parts[0].bytes) }, &parts).await;
         keep_buffers(parts);
         sent
     }
@@ -199,7 +209,11 @@ impl<V, K> TypedProducer<V, K> {
     ///
     /// # Errors
     /// An error of [`send`](Self::send), or of the record's delivery.
-    pub async fn send_and_wait<T: ?Sized>(&self, record: Record<'_>, value: &T) -> Result<RecordMetadata>
+    pub async fn send_and_wait<T: ?Sized>(
+        &self,
+        record: Record<'_>,
+        value: &T,
+    ) -> Result<RecordMetadata>
     where
         V: Serializer<T>,
     {
@@ -261,19 +275,25 @@ impl<V, K> TypedProducer<V, K> {
             return self.producer.send(record.headers(&headers[..count])).await;
         }
         let headers = replace_headers(&record, parts);
-        self.producer.send(Record { headers: &[], forwarded_headers: Some(&headers), ..record }).await
+        self.producer
+            .send(Record { headers: &[], forwarded_headers: Some(&headers), ..record })
+            .await
     }
 }
 
-/// Returns all headers of the record, with those of the serialized parts instead of older ones with their names.
+/// Returns all headers of the record, with those of the serialized parts instead of older ones with
+/// their names.
 ///
-/// A reader prefers a schema id in a header to one at the start of the bytes. If the input's header stayed on an output that has its id as
-/// a prefix, readers would decode that prefix as data, and get wrong values without an error.
+/// A reader prefers a schema id in a header to one at the start of the bytes. If the input's header
+/// stayed on an output that has its id as a prefix, readers would decode that prefix as data, and
+/// get wrong values without an error.
 fn replace_headers(record: &Record<'_>, parts: &[Serialized]) -> Headers {
     let forwarded = Vec::from_iter(record.forwarded_headers.into_iter().flatten());
     let keys = Vec::from_iter(forwarded.iter().map(|header| header.key.to_string_lossy()));
-    let forwarded =
-        forwarded.iter().zip(&keys).map(|(header, key)| Header { key, value: header.value.as_deref() });
+    let forwarded = forwarded
+        .iter()
+        .zip(&keys)
+        .map(|(header, key)| Header { key, value: header.value.as_deref() });
     let mut headers = Vec::from_iter(forwarded.chain(record.headers.iter().copied()));
     headers.retain(|header| parts.iter().all(|part| part.header_name != Some(header.key)));
     headers.extend(parts.iter().filter_map(Serialized::header));
@@ -291,8 +311,8 @@ fn keep_buffers(parts: [Serialized; 2]) {
     }));
 }
 
-/// The error of a serializer. Its text already includes the serializer's message, so its source only tells a processor whether a dependency
-/// was down.
+/// The error of a serializer. Its text already includes the serializer's message, so its source
+/// only tells a processor whether a dependency was down.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 struct SerializerError {
@@ -309,8 +329,10 @@ async fn serialize<T: ?Sized>(
 ) -> Result<()> {
     serializer.serialize(topic, part, value, out).await.map_err(|error| {
         let source = Unavailable::is_cause_of(&*error).then_some(Unavailable);
-        let cause =
-            SerializerError { text: format!("cannot serialize a {part} for topic {topic}: {error}"), source };
+        let cause = SerializerError {
+            text: format!("cannot serialize a {part} for topic {topic}: {error}"),
+            source,
+        };
         match source {
             Some(_) => Error::new(ErrorKind::Unreachable, cause).retriable(true),
             None => Error::new(ErrorKind::Refused, cause),

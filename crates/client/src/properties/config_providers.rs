@@ -12,7 +12,8 @@ use crate::error::{Error, ErrorKind, Result};
 
 pub(super) const PREFIX: &str = "config.providers";
 
-/// Replaces references in the values of settings: `${env:NAME}`, `${file:PATH}`, `${file:PATH:KEY}` and `${directory:DIR:FILE}`.
+/// Replaces references in the values of settings: `${env:NAME}`, `${file:PATH}`, `${file:PATH:KEY}`
+/// and `${directory:DIR:FILE}`.
 ///
 /// Each builder does this for the providers that config.providers names. By default there are none.
 ///
@@ -41,7 +42,8 @@ impl ConfigProviders {
     /// Applies config.providers or a setting below it. Returns `false` for other settings.
     ///
     /// # Errors
-    /// The pattern of allowed variables is invalid, or the setting is neither a class nor a parameter.
+    /// The pattern of allowed variables is invalid, or the setting is neither a class nor a
+    /// parameter.
     pub fn set(&mut self, key: &str, value: &str) -> Result<bool> {
         let Some(rest) = key.strip_prefix(PREFIX) else { return Ok(false) };
         if rest.is_empty() {
@@ -52,7 +54,9 @@ impl ConfigProviders {
         let provider = self.0.entry(name.to_owned()).or_default();
         match option {
             "class" => provider.class = Some(value.trim().to_owned()),
-            "param.allowed.paths" => provider.allowed_paths = list(value).map(PathBuf::from).collect(),
+            "param.allowed.paths" => {
+                provider.allowed_paths = list(value).map(PathBuf::from).collect()
+            }
             "param.allowlist.pattern" => {
                 let pattern = Regex::new(&format!("^(?:{})$", value.trim()));
                 provider.allowed_variables =
@@ -60,17 +64,20 @@ impl ConfigProviders {
             }
             _ => {
                 return Err(config_error(format!(
-                    "unknown setting `{key}`: a provider has class, param.allowed.paths and param.allowlist.pattern"
+                    "unknown setting `{key}`: a provider has class, param.allowed.paths and \
+                     param.allowlist.pattern"
                 )));
             }
         }
         Ok(true)
     }
 
-    /// Returns the value with its references replaced. Text that names no provider stays as it is. Blocks while it reads a file.
+    /// Returns the value with its references replaced. Text that names no provider stays as it is.
+    /// Blocks while it reads a file.
     ///
     /// # Errors
-    /// The variable, the file or the key does not exist or is not allowed. The text has the reference, but no other part of the value.
+    /// The variable, the file or the key does not exist or is not allowed. The text has the
+    /// reference, but no other part of the value.
     pub fn resolve(&self, value: &str) -> Result<String> {
         let (mut resolved, mut rest) = (String::new(), value);
         while let Some((before, start)) = rest.split_once("${")
@@ -80,7 +87,8 @@ impl ConfigProviders {
             if let Some((name, path)) = reference.split_once(':')
                 && let Some(provider) = self.0.get(name).filter(|provider| provider.is_enabled)
             {
-                let explain = |error| config_error(format!("cannot resolve ${{{reference}}}: {error}"));
+                let explain =
+                    |error| config_error(format!("cannot resolve ${{{reference}}}: {error}"));
                 resolved.push_str(provider.look_up(name, path).map_err(explain)?.expose());
             } else {
                 resolved.extend(["${", reference, "}"]);
@@ -101,7 +109,10 @@ impl ConfigProviders {
 impl Provider {
     fn look_up(&self, name: &str, path: &str) -> Result<Secret, BoxError> {
         let class = self.class.as_deref().unwrap_or(name);
-        match (class.trim_start_matches("org.apache.kafka.common.config.provider."), path.rsplit_once(':')) {
+        match (
+            class.trim_start_matches("org.apache.kafka.common.config.provider."),
+            path.rsplit_once(':'),
+        ) {
             ("env" | "EnvVarConfigProvider", _) => self.read_variable(path),
             ("file" | "FileConfigProvider", None) => self.read_file(Path::new(path)),
             ("file" | "FileConfigProvider", Some((path, key))) => {

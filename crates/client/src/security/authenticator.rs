@@ -29,7 +29,10 @@ impl SaslExchange {
     /// Sends a token and returns the broker's reply.
     async fn send(&mut self, token: SaslToken) -> SecurityResult<Bytes> {
         self.report(SaslStep::Send(token)).await;
-        self.replies.recv().await.ok_or_else(|| SecurityError::retriable("the connection has ended"))
+        self.replies
+            .recv()
+            .await
+            .ok_or_else(|| SecurityError::retriable("the connection has ended"))
     }
 
     async fn report(&self, step: SaslStep) {
@@ -73,7 +76,9 @@ impl Authenticator {
                 oauthbearer(aws::msk_tokens(credentials, region, bootstrap)?)
             }
             #[cfg(feature = "gssapi")]
-            SaslCredentials::Gssapi(login) => LoginState::Gssapi(SharedKerberosLogin::new(login.into())),
+            SaslCredentials::Gssapi(login) => {
+                LoginState::Gssapi(SharedKerberosLogin::new(login.into()))
+            }
         }))
     }
 
@@ -99,13 +104,18 @@ impl Authenticator {
         };
         let step = match outcome {
             Ok(()) => SaslStep::Done,
-            Err(error) => SaslStep::Failed { reason: error.to_string(), is_retriable: error.is_retriable() },
+            Err(error) => {
+                SaslStep::Failed { reason: error.to_string(), is_retriable: error.is_retriable() }
+            }
         };
         exchange.report(step).await;
     }
 }
 
-async fn password(credentials: &ArcSwap<PasswordLogin>, exchange: &mut SaslExchange) -> SecurityResult<()> {
+async fn password(
+    credentials: &ArcSwap<PasswordLogin>,
+    exchange: &mut SaslExchange,
+) -> SecurityResult<()> {
     match &*credentials.load_full() {
         PasswordLogin::Plain(message) => exchange.send(token(message.encode())).await.map(drop),
         PasswordLogin::Scram(login) => scram(login, exchange).await,
@@ -147,5 +157,8 @@ async fn gssapi(
     let (mut client, request) = super::unblock(move || login.start(&host)).await?;
     client.verify_server(&exchange.send(token(request)).await?)?;
     let offer = exchange.send(token(SecretBytes::default())).await?;
-    exchange.send(SaslToken { has_reply: false, ..token(client.choose_layer(&offer)?) }).await.map(drop)
+    exchange
+        .send(SaslToken { has_reply: false, ..token(client.choose_layer(&offer)?) })
+        .await
+        .map(drop)
 }

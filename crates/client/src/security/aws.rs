@@ -10,7 +10,8 @@ use super::SecurityResult;
 use super::token::{AnyProvider, Token};
 use crate::error::BoxError;
 
-/// The credentials of an AWS user or role, for [`Sasl::aws_msk_iam`](crate::security::Sasl::aws_msk_iam). Secrets print as `[hidden]`.
+/// The credentials of an AWS user or role, for
+/// [`Sasl::aws_msk_iam`](crate::security::Sasl::aws_msk_iam). Secrets print as `[hidden]`.
 #[derive(Clone, Debug)]
 pub struct AwsCredentials(AwsKeys);
 
@@ -36,9 +37,11 @@ impl AwsCredentials {
         self
     }
 
-    /// Returns a provider that reads `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`.
+    /// Returns a provider that reads `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
+    /// `AWS_SESSION_TOKEN`.
     ///
-    /// With the feature `aws-config` it is the default chain of the AWS SDK, which also has profiles and the roles of EC2, ECS and EKS.
+    /// With the feature `aws-config` it is the default chain of the AWS SDK, which also has
+    /// profiles and the roles of EC2, ECS and EKS.
     pub fn default_chain() -> impl AwsCredentialsProvider {
         load_default
     }
@@ -46,8 +49,13 @@ impl AwsCredentials {
 
 #[cfg(not(feature = "aws-config"))]
 async fn load_default() -> Result<AwsCredentials, BoxError> {
-    let (Some(id), Some(key)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) else {
-        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or build Milena with `--features aws-config` for profiles and roles".into());
+    let (Some(id), Some(key)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
+    else {
+        return Err(
+            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or build Milena with `--features \
+            aws-config` for profiles and roles"
+                .into(),
+        );
     };
     let session_token = variable("AWS_SESSION_TOKEN").map(Secret::new);
     Ok(AwsCredentials(AwsKeys { session_token, ..AwsCredentials::new(id, key).0 }))
@@ -62,14 +70,21 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
     use aws_smithy_runtime_api::client::http::{SharedHttpConnector, http_client_fn};
 
     let http = http_client_fn(|settings, components| {
-        let mut builder =
-            Connector::builder().connector_settings(settings.clone()).proxy_config(ProxyConfig::from_env());
+        let mut builder = Connector::builder()
+            .connector_settings(settings.clone())
+            .proxy_config(ProxyConfig::from_env());
         builder.set_sleep_impl(components.sleep_impl());
-        SharedHttpConnector::new(builder.tls_provider(tls::Provider::Rustls(CryptoMode::Ring)).build())
+        SharedHttpConnector::new(
+            builder.tls_provider(tls::Provider::Rustls(CryptoMode::Ring)).build(),
+        )
     });
-    let config = aws_config::defaults(aws_config::BehaviorVersion::latest()).http_client(http).load().await;
-    let found =
-        config.credentials_provider().ok_or("the AWS SDK has no provider")?.provide_credentials().await?;
+    let config =
+        aws_config::defaults(aws_config::BehaviorVersion::latest()).http_client(http).load().await;
+    let found = config
+        .credentials_provider()
+        .ok_or("the AWS SDK has no provider")?
+        .provide_credentials()
+        .await?;
     Ok(AwsCredentials(AwsKeys {
         session_token: found.session_token().map(Secret::from),
         expires_at: found.expiry(),
@@ -77,7 +92,8 @@ async fn load_default() -> Result<AwsCredentials, BoxError> {
     }))
 }
 
-/// The source of a client's AWS credentials. [`AwsCredentials`] and closures that return a future implement it.
+/// The source of a client's AWS credentials. [`AwsCredentials`] and closures that return a future
+/// implement it.
 ///
 /// It is called like a [`TokenProvider`](crate::security::TokenProvider), about every ten minutes.
 pub trait AwsCredentialsProvider: Send + Sync + 'static {

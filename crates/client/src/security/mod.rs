@@ -1,10 +1,11 @@
 //! Encryption and logins: [`Tls`] and [`Sasl`].
 //!
-//! Pass them to [`ClientConfig::tls`](crate::ClientConfig::tls) and [`ClientConfig::sasl`](crate::ClientConfig::sasl), or use Kafka's
-//! `ssl.*` and `sasl.*` settings.
+//! Pass them to [`ClientConfig::tls`](crate::ClientConfig::tls) and
+//! [`ClientConfig::sasl`](crate::ClientConfig::sasl), or use Kafka's `ssl.*` and `sasl.*` settings.
 
-// The core decides when to log in, and `milena_security` has the messages and the cryptography. This module has the settings
-// (start with `settings.rs`), and the part of a login that needs a runtime (`authenticator.rs`).
+// The core decides when to log in, and `milena_security` has the messages and the cryptography.
+// This module has the settings (start with `settings.rs`), and the part of a login that needs a
+// runtime (`authenticator.rs`).
 
 mod authenticator;
 mod aws;
@@ -34,6 +35,7 @@ async fn unblock<T: Send + 'static>(
     work: impl FnOnce() -> SecurityResult<T> + Send + 'static,
 ) -> SecurityResult<T> {
     let outcome = tokio::task::spawn_blocking(work).await;
-    outcome
-        .unwrap_or_else(|_| Err(milena_security::SecurityError::new("a thread of the client has panicked")))
+    outcome.unwrap_or_else(|_| {
+        Err(milena_security::SecurityError::new("a thread of the client has panicked"))
+    })
 }

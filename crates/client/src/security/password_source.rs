@@ -1,7 +1,8 @@
 //! [`PasswordSource`]: reads a password such as `${file:/run/secrets/kafka}` again after a failed login (behaviour security_71).
 //!
-//! Kubernetes rotates a secret by replacing its file. The file is not read before every login, because the new password may arrive there
-//! before the brokers know it, while the old one still works.
+//! Kubernetes rotates a secret by replacing its file. The file is not read before every login,
+//! because the new password may arrive there before the brokers know it, while the old one still
+//! works.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::values::SettingValues;
 use super::{SecurityResult, sasl_settings, unblock};
 use crate::properties::ConfigProviders;
 
-/// The value of a setting as the user has written it, with the providers that resolve its references.
+/// The value of a setting as the user has written it, with the providers that resolve its
+/// references.
 #[derive(Clone, Debug)]
 pub(crate) struct UnresolvedValue {
     pub(crate) text: Secret,
@@ -34,7 +36,10 @@ pub(super) struct PasswordSource {
 
 impl PasswordSource {
     /// Returns `None` if the credentials have no references.
-    pub(super) fn new(unresolved: BTreeMap<String, UnresolvedValue>, values: SettingValues) -> Option<Self> {
+    pub(super) fn new(
+        unresolved: BTreeMap<String, UnresolvedValue>,
+        values: SettingValues,
+    ) -> Option<Self> {
         if unresolved.is_empty() {
             return None;
         }
@@ -45,17 +50,25 @@ impl PasswordSource {
         })
     }
 
-    /// Prepares a login. If the last one has failed, this first updates `credentials` from their files.
-    pub(super) async fn begin_login(&self, credentials: &Arc<ArcSwap<PasswordLogin>>) -> LoginAttempt<'_> {
+    /// Prepares a login. If the last one has failed, this first updates `credentials` from their
+    /// files.
+    pub(super) async fn begin_login(
+        &self,
+        credentials: &Arc<ArcSwap<PasswordLogin>>,
+    ) -> LoginAttempt<'_> {
         if self.has_login_failed.load(Ordering::Relaxed) {
             let mut values = Arc::clone(&self.values).lock_owned().await;
             let unresolved = self.unresolved.clone();
             let credentials = Arc::clone(credentials);
 
-            // A file can be missing or incomplete for a moment while it is replaced, and the next login reads it again.
-            if let Err(error) = unblock(move || reload(&unresolved, &mut values, &credentials)).await {
+            // A file can be missing or incomplete for a moment while it is replaced, and the next
+            // login reads it again.
+            if let Err(error) =
+                unblock(move || reload(&unresolved, &mut values, &credentials)).await
+            {
                 tracing::warn!(
-                    "cannot read the SASL credentials again, so the previous ones stay in use: {error}"
+                    "cannot read the SASL credentials again, so the previous ones stay in use: \
+                     {error}"
                 );
             }
         }
@@ -63,7 +76,8 @@ impl PasswordSource {
     }
 }
 
-/// Notes the result of a login when it is dropped. A refused login never returns an error, because the driver drops its task.
+/// Notes the result of a login when it is dropped. A refused login never returns an error, because
+/// the driver drops its task.
 pub(super) struct LoginAttempt<'a> {
     source: &'a PasswordSource,
     has_succeeded: bool,
@@ -81,7 +95,8 @@ impl Drop for LoginAttempt<'_> {
     }
 }
 
-/// Resolves the references again, and replaces `values` and `credentials` if the result is new and valid. Blocks.
+/// Resolves the references again, and replaces `values` and `credentials` if the result is new and
+/// valid. Blocks.
 fn reload(
     unresolved: &BTreeMap<String, UnresolvedValue>,
     values: &mut SettingValues,
@@ -89,8 +104,9 @@ fn reload(
 ) -> SecurityResult<()> {
     let mut new_values = values.clone();
     for (key, UnresolvedValue { text, providers }) in unresolved {
-        let value =
-            providers.resolve(text.expose()).map_err(|error| SecurityError::new(error.to_string()))?;
+        let value = providers
+            .resolve(text.expose())
+            .map_err(|error| SecurityError::new(error.to_string()))?;
         new_values.0.insert(key.clone(), Secret::new(value));
     }
 

@@ -17,7 +17,8 @@ use super::token::{AnyProvider, Token, TokenProvider, provider_error};
 use super::{SecurityResult, unblock};
 use crate::error::Error;
 
-/// The number of cached SCRAM keys. Brokers can have different salts while a changed credential spreads.
+/// The number of cached SCRAM keys. Brokers can have different salts while a changed credential
+/// spreads.
 const CACHED_KEYS_MAX: usize = 8;
 
 /// How a client logs in. Passwords and tokens print as `[hidden]`.
@@ -67,7 +68,9 @@ impl PasswordLogin {
         | Self::Scram(ScramLogin { user, password, .. })) = self;
         for (name, value) in [("user name", user), ("password", password.expose())] {
             if value.is_empty() || value.contains('\0') {
-                return Err(SecurityError::new(format!("the SASL {name} is empty or contains NUL")));
+                return Err(SecurityError::new(format!(
+                    "the SASL {name} is empty or contains NUL"
+                )));
             }
         }
         Ok(())
@@ -98,9 +101,11 @@ impl Sasl {
         Self(SaslCredentials::Password(Arc::new(ArcSwap::from_pointee(login))))
     }
 
-    /// Replaces the user and the password of PLAIN or SCRAM, in all clients that were built with this value or with a clone of it.
+    /// Replaces the user and the password of PLAIN or SCRAM, in all clients that were built with
+    /// this value or with a clone of it.
     ///
-    /// Each client uses them from its next login on. Open connections stay open, so keep the old password valid until this has returned.
+    /// Each client uses them from its next login on. Open connections stay open, so keep the old
+    /// password valid until this has returned.
     ///
     /// ```
     /// use milena::security::{Sasl, Tls};
@@ -113,11 +118,15 @@ impl Sasl {
     /// ```
     ///
     /// # Errors
-    /// [`ErrorKind::Config`](crate::ErrorKind::Config) if the mechanism has no password, or if a value is empty or contains NUL. The
-    /// old credentials then remain.
+    /// [`ErrorKind::Config`](crate::ErrorKind::Config) if the mechanism has no password, or if a
+    /// value is empty or contains NUL. The old credentials then remain.
     ///
     /// librdkafka: `rd_kafka_sasl_set_credentials`.
-    pub fn set_credentials(&self, user: impl Into<String>, password: impl Into<String>) -> crate::Result<()> {
+    pub fn set_credentials(
+        &self,
+        user: impl Into<String>,
+        password: impl Into<String>,
+    ) -> crate::Result<()> {
         let (user, password) = (user.into(), Secret::new(password.into()));
         let SaslCredentials::Password(shared) = &self.0 else {
             return Err(Error::config(SecurityError::new(format!(
@@ -127,14 +136,17 @@ impl Sasl {
         };
         let login = match &**shared.load() {
             PasswordLogin::Plain(_) => PasswordLogin::plain(user, password),
-            PasswordLogin::Scram(old) => PasswordLogin::scram(old.hash, user, password, old.is_token),
+            PasswordLogin::Scram(old) => {
+                PasswordLogin::scram(old.hash, user, password, old.is_token)
+            }
         };
         login.check().map_err(Error::config)?;
         shared.store(Arc::new(login));
         Ok(())
     }
 
-    /// OAUTHBEARER with tokens from the program. For a standard token endpoint, set sasl.oauthbearer.token.endpoint.url instead.
+    /// OAUTHBEARER with tokens from the program. For a standard token endpoint, set
+    /// sasl.oauthbearer.token.endpoint.url instead.
     ///
     /// ```
     /// # async fn ask_identity_provider() -> std::io::Result<(String, std::time::SystemTime)> { Err(std::io::Error::other("")) }
@@ -155,7 +167,8 @@ impl Sasl {
         ))
     }
 
-    /// The IAM access control of AWS MSK. The region is that in the host names of bootstrap.servers, or else `AWS_REGION`.
+    /// The IAM access control of AWS MSK. The region is that in the host names of
+    /// bootstrap.servers, or else `AWS_REGION`.
     ///
     /// ```
     /// use milena::security::{AwsCredentials, Sasl, Tls};
@@ -169,19 +182,27 @@ impl Sasl {
         Self::msk_iam(None, credentials)
     }
 
-    /// Like [`aws_msk_iam`](Self::aws_msk_iam), for brokers whose host names do not contain their region.
-    pub fn aws_msk_iam_in(region: impl Into<String>, credentials: impl AwsCredentialsProvider) -> Self {
+    /// Like [`aws_msk_iam`](Self::aws_msk_iam), for brokers whose host names do not contain their
+    /// region.
+    pub fn aws_msk_iam_in(
+        region: impl Into<String>,
+        credentials: impl AwsCredentialsProvider,
+    ) -> Self {
         Self::msk_iam(Some(region.into()), credentials)
     }
 
     fn msk_iam(region: Option<String>, provider: impl AwsCredentialsProvider) -> Self {
         let credentials = AnyProvider::new(provider, |provider| async move {
-            provider.credentials().await.map_err(|error| provider_error(&error).context("no AWS credentials"))
+            provider
+                .credentials()
+                .await
+                .map_err(|error| provider_error(&error).context("no AWS credentials"))
         });
         Self(SaslCredentials::MskIam { credentials, region })
     }
 
-    /// Kerberos with the default ticket cache. The principal of a broker is `service/HOST`, where `service` is usually `kafka`.
+    /// Kerberos with the default ticket cache. The principal of a broker is `service/HOST`, where
+    /// `service` is usually `kafka`.
     ///
     /// Kerberos is experimental, because it relies on a very young crate.
     #[cfg(feature = "gssapi")]
@@ -189,7 +210,8 @@ impl Sasl {
         Self(SaslCredentials::Gssapi(KerberosLogin::new(service.into())))
     }
 
-    /// Kerberos with the keys of `principal` in a keytab. The client gets and replaces its tickets itself.
+    /// Kerberos with the keys of `principal` in a keytab. The client gets and replaces its tickets
+    /// itself.
     #[cfg(feature = "gssapi")]
     pub fn gssapi_with_keytab(
         service: impl Into<String>,
@@ -207,7 +229,9 @@ impl Sasl {
                 PasswordLogin::Plain(_) => Mechanism::Plain,
                 PasswordLogin::Scram(login) => Mechanism::Scram(login.hash),
             },
-            SaslCredentials::OAuthBearer(_) | SaslCredentials::MskIam { .. } => Mechanism::OAuthBearer,
+            SaslCredentials::OAuthBearer(_) | SaslCredentials::MskIam { .. } => {
+                Mechanism::OAuthBearer
+            }
             #[cfg(feature = "gssapi")]
             SaslCredentials::Gssapi(_) => Mechanism::Gssapi,
         }
@@ -234,8 +258,13 @@ struct DerivedKeys {
 }
 
 impl ScramLogin {
-    /// Returns the keys for a salt. Other logins wait for a running derivation instead of repeating it.
-    pub(super) async fn keys(&self, salt: Vec<u8>, iterations: u32) -> SecurityResult<Arc<ScramKeys>> {
+    /// Returns the keys for a salt. Other logins wait for a running derivation instead of repeating
+    /// it.
+    pub(super) async fn keys(
+        &self,
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> SecurityResult<Arc<ScramKeys>> {
         let mut cache = Arc::clone(&self.keys).lock_owned().await;
         if let Some(derived) =
             cache.iter().find(|derived| derived.salt == salt && derived.iterations == iterations)
@@ -264,7 +293,8 @@ mod tests {
         else {
             panic!("not SCRAM")
         };
-        let keys = async |salt, iterations| login.clone().keys(vec![salt], iterations).await.unwrap();
+        let keys =
+            async |salt, iterations| login.clone().keys(vec![salt], iterations).await.unwrap();
         let (first, other_salt, other_iterations, same) =
             tokio::join!(keys(1, 9), keys(2, 9), keys(1, 8), keys(1, 9));
         assert!(Arc::ptr_eq(&first, &same));

@@ -1,4 +1,5 @@
-//! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them (behaviour security_28).
+//! Builds a [`Sasl`] from sasl.mechanism, sasl.jaas.config and the settings that belong to them
+//! (behaviour security_28).
 
 use milena_security::SecurityError;
 use milena_security::jaas::LoginModule;
@@ -12,8 +13,10 @@ use super::values::SettingValues;
 
 const JAAS_CONFIG: &str = "sasl.jaas.config";
 /// librdkafka's settings instead of sasl.jaas.config, and their options there.
-const SHORT_FORM: [(&str, &str); 2] = [("sasl.username", "username"), ("sasl.password", "password")];
-/// The mechanism and the handler of AWS's library for Java. MSK accepts the same signature with OAUTHBEARER.
+const SHORT_FORM: [(&str, &str); 2] =
+    [("sasl.username", "username"), ("sasl.password", "password")];
+/// The mechanism and the handler of AWS's library for Java. MSK accepts the same signature with
+/// OAUTHBEARER.
 const MSK_MECHANISM: &str = "AWS_MSK_IAM";
 const MSK_HANDLER: &str = "IAMOAuthBearerLoginCallbackHandler";
 
@@ -38,17 +41,26 @@ pub(super) fn mechanism(values: &SettingValues) -> SecurityResult<Option<Mechani
 /// Refuses Java classes whose behaviour this client does not have.
 pub(super) fn check_classes(values: &SettingValues) -> SecurityResult<()> {
     values.class("security.providers", &[])?;
-    values.class("sasl.login.class", &["DefaultLogin", "KerberosLogin", "OAuthBearerRefreshingLogin"])?;
+    values.class(
+        "sasl.login.class",
+        &["DefaultLogin", "KerberosLogin", "OAuthBearerRefreshingLogin"],
+    )?;
     values.class(
         "sasl.client.callback.handler.class",
         &["SaslClientCallbackHandler", "IAMClientCallbackHandler", MSK_HANDLER],
     )?;
-    values.class("sasl.oauthbearer.jwt.validator.class", &["DefaultJwtValidator", "ClientJwtValidator"])?;
+    values.class(
+        "sasl.oauthbearer.jwt.validator.class",
+        &["DefaultJwtValidator", "ClientJwtValidator"],
+    )?;
     login_handler(values).map(drop)
 }
 
 fn login_handler(values: &SettingValues) -> SecurityResult<Option<&'static str>> {
-    values.class("sasl.login.callback.handler.class", &["OAuthBearerLoginCallbackHandler", MSK_HANDLER])
+    values.class(
+        "sasl.login.callback.handler.class",
+        &["OAuthBearerLoginCallbackHandler", MSK_HANDLER],
+    )
 }
 
 pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
@@ -86,7 +98,10 @@ pub(super) fn sasl(values: &SettingValues) -> SecurityResult<Sasl> {
         }
         Mechanism::Gssapi => {
             let service = values.text("sasl.kerberos.service.name").or(service.as_deref());
-            (kerberos(service, options)?, "useKeyTab, keyTab, principal, useTicketCache and ticketCache")
+            (
+                kerberos(service, options)?,
+                "useKeyTab, keyTab, principal, useTicketCache and ticketCache",
+            )
         }
     };
     module.reject_other_options(known_options).map(|()| sasl)
@@ -107,7 +122,9 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
     let mut module = LoginModule::default();
     for (key, option) in SHORT_FORM.into_iter().filter(|(key, _)| values.text(key).is_some()) {
         if values.text(JAAS_CONFIG).is_some() {
-            return Err(SecurityError::new(format!("{JAAS_CONFIG} and {key} are both set: remove one")));
+            return Err(SecurityError::new(format!(
+                "{JAAS_CONFIG} and {key} are both set: remove one"
+            )));
         }
         if !matches!(mechanism, Mechanism::Plain | Mechanism::Scram(_)) {
             return mismatch_error(&format!("{key} cannot be used"));
@@ -116,7 +133,8 @@ fn login_module(values: &SettingValues, mechanism: Mechanism) -> SecurityResult<
     }
     if let Some(text) = values.text(JAAS_CONFIG) {
         module = LoginModule::parse(text)?;
-        let expected = if has_msk_mechanism(values) { "IAMLoginModule" } else { mechanism.login_module() };
+        let expected =
+            if has_msk_mechanism(values) { "IAMLoginModule" } else { mechanism.login_module() };
         if module.name != expected {
             return mismatch_error(&format!("{JAAS_CONFIG} needs a {expected}"));
         }
@@ -132,10 +150,14 @@ fn take_flag(options: &mut JaasOptions, key: &str) -> bool {
     take(options, key).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
-fn user_and_password(options: &mut JaasOptions, mechanism: Mechanism) -> SecurityResult<(String, String)> {
+fn user_and_password(
+    options: &mut JaasOptions,
+    mechanism: Mechanism,
+) -> SecurityResult<(String, String)> {
     take(options, "username").and_then(|user| Some((user, take(options, "password")?))).ok_or_else(|| {
         SecurityError::new(format!(
-            "{mechanism} needs `username` and `password` in {JAAS_CONFIG}, or sasl.username and sasl.password"
+            "{mechanism} needs `username` and `password` in {JAAS_CONFIG}, or sasl.username and \
+             sasl.password"
         ))
     })
 }
@@ -143,7 +165,10 @@ fn user_and_password(options: &mut JaasOptions, mechanism: Mechanism) -> Securit
 #[cfg(feature = "gssapi")]
 fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<Sasl> {
     let service = service.ok_or_else(|| {
-        SecurityError::new("GSSAPI needs sasl.kerberos.service.name, usually `kafka`. For another mechanism, set sasl.mechanism")
+        SecurityError::new(
+            "GSSAPI needs sasl.kerberos.service.name, usually `kafka`. For another mechanism, set \
+            sasl.mechanism",
+        )
     })?;
     let mut login = milena_security::login::KerberosLogin::new(service.to_owned());
     let uses_keytab = take_flag(options, "useKeyTab");
@@ -151,13 +176,21 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
     login.principal = take(options, "principal");
     login.ticket_cache = take(options, "ticketCache");
     if uses_keytab && (login.keytab.is_none() || login.principal.is_none()) {
-        return Err(SecurityError::new(format!("useKeyTab in {JAAS_CONFIG} needs keyTab and principal")));
+        return Err(SecurityError::new(format!(
+            "useKeyTab in {JAAS_CONFIG} needs keyTab and principal"
+        )));
     }
-    // Accept and ignore these options. The client never prompts, reads its files again for each ticket, and uses the cache if it has no
-    // keytab.
-    for implied in
-        ["useTicketCache", "storeKey", "doNotPrompt", "refreshKrb5Config", "renewTGT", "isInitiator", "debug"]
-    {
+    // Accept and ignore these options. The client never prompts, reads its files again for each
+    // ticket, and uses the cache if it has no keytab.
+    for implied in [
+        "useTicketCache",
+        "storeKey",
+        "doNotPrompt",
+        "refreshKrb5Config",
+        "renewTGT",
+        "isInitiator",
+        "debug",
+    ] {
         options.remove(implied);
     }
     Ok(Sasl(SaslCredentials::Gssapi(login)))
@@ -166,6 +199,7 @@ fn kerberos(service: Option<&str>, options: &mut JaasOptions) -> SecurityResult<
 #[cfg(not(feature = "gssapi"))]
 fn kerberos(_service: Option<&str>, _options: &mut JaasOptions) -> SecurityResult<Sasl> {
     Err(SecurityError::new(
-        "GSSAPI is not in this build: build Milena with `--features gssapi`. For another mechanism, set sasl.mechanism",
+        "GSSAPI is not in this build: build Milena with `--features gssapi`. For another \
+         mechanism, set sasl.mechanism",
     ))
 }

@@ -9,11 +9,17 @@ use milena_security::{SecurityError, SecurityProtocol};
 
 use super::password_source::{PasswordSource, UnresolvedValue};
 use super::values::SettingValues;
-use super::{Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings};
+use super::{
+    Authenticator, Sasl, SecurityResult, Tls, TlsConfigSource, oauth_settings, sasl_settings,
+};
 
 /// The settings that show that a user expects TLS.
-const STORES: [&str; 4] =
-    ["ssl.truststore.location", "ssl.truststore.certificates", "ssl.keystore.location", "ssl.keystore.key"];
+const STORES: [&str; 4] = [
+    "ssl.truststore.location",
+    "ssl.truststore.certificates",
+    "ssl.keystore.location",
+    "ssl.keystore.key",
+];
 
 /// The TLS and the login of a running client.
 #[derive(Clone, Default)]
@@ -45,8 +51,14 @@ pub(crate) struct SecuritySettings {
 }
 
 impl SecuritySettings {
-    /// Stores a setting. Returns `false` if it belongs to the core. `unresolved` is its original value, if that had references.
-    pub(crate) fn set(&mut self, key: &str, value: &str, unresolved: Option<UnresolvedValue>) -> bool {
+    /// Stores a setting. Returns `false` if it belongs to the core. `unresolved` is its original
+    /// value, if that had references.
+    pub(crate) fn set(
+        &mut self,
+        key: &str,
+        value: &str,
+        unresolved: Option<UnresolvedValue>,
+    ) -> bool {
         match unresolved {
             Some(unresolved) if sasl_settings::is_password_setting(key) => {
                 self.unresolved.insert(key.to_owned(), unresolved);
@@ -56,7 +68,8 @@ impl SecuritySettings {
 
         let is_own = is_security_setting(key);
         if is_own {
-            // Confluent Cloud writes librdkafka's name into its files for all languages except Java.
+            // Confluent Cloud writes librdkafka's name into its files for all languages except
+            // Java.
             let key = if key == "sasl.mechanisms" { "sasl.mechanism" } else { key };
             self.values.0.insert(key.to_owned(), value.into());
         } else if key == "bootstrap.servers" {
@@ -93,15 +106,19 @@ impl SecuritySettings {
         let security = Security {
             mechanism: sasl.as_ref().map(Sasl::mechanism),
             authenticator: sasl
-                .map(|sasl| Authenticator::new(sasl, password_source, schedule, &bootstrap).map(Arc::new))
+                .map(|sasl| {
+                    Authenticator::new(sasl, password_source, schedule, &bootstrap).map(Arc::new)
+                })
                 .transpose()?,
             tls: protocol.has_tls().then(|| TlsConfigSource::load(tls)).transpose()?,
         };
-        if let Some(mechanism) =
-            security.mechanism.filter(|mechanism| !protocol.has_tls() && *mechanism != Mechanism::Gssapi)
+        if let Some(mechanism) = security
+            .mechanism
+            .filter(|mechanism| !protocol.has_tls() && *mechanism != Mechanism::Gssapi)
         {
             tracing::warn!(
-                "the {mechanism} login is not encrypted: use security.protocol=SASL_SSL to protect the credentials"
+                "the {mechanism} login is not encrypted: use security.protocol=SASL_SSL to \
+                 protect the credentials"
             );
         }
         Ok(security)
@@ -110,23 +127,33 @@ impl SecuritySettings {
     /// Returns security.protocol, or else the protocol that follows from `tls` and `sasl`.
     fn protocol(&self) -> SecurityResult<SecurityProtocol> {
         let implied = SecurityProtocol::of(self.tls.is_some(), self.sasl.is_some());
-        let named =
-            self.values.parse("security.protocol", |name| name.parse().map_err(SecurityError::new))?;
+        let named = self
+            .values
+            .parse("security.protocol", |name| name.parse().map_err(SecurityError::new))?;
         let protocol = named.unwrap_or(implied);
-        if (implied.has_tls() && !protocol.has_tls()) || (implied.has_sasl() && !protocol.has_sasl()) {
+        if (implied.has_tls() && !protocol.has_tls())
+            || (implied.has_sasl() && !protocol.has_sasl())
+        {
             let text = format!(
-                "security.protocol={protocol} contradicts `ClientConfig::tls` or `ClientConfig::sasl`: remove it"
+                "security.protocol={protocol} contradicts `ClientConfig::tls` or \
+                 `ClientConfig::sasl`: remove it"
             );
             return Err(SecurityError::new(text));
         }
-        let store = STORES.into_iter().find(|key| !protocol.has_tls() && self.values.text(key).is_some());
-        let credentials = sasl_settings::credentials_key(&self.values).filter(|_| !protocol.has_sasl());
+        let store =
+            STORES.into_iter().find(|key| !protocol.has_tls() && self.values.text(key).is_some());
+        let credentials =
+            sasl_settings::credentials_key(&self.values).filter(|_| !protocol.has_sasl());
         match (store.or(credentials), named) {
             (None, _) => {}
-            // Only warn, because files often keep such settings while their protocol changes between environments.
-            (Some(key), Some(_)) => tracing::warn!("{key} has no effect with security.protocol={protocol}"),
+            // Only warn, because files often keep such settings while their protocol changes
+            // between environments.
+            (Some(key), Some(_)) => {
+                tracing::warn!("{key} has no effect with security.protocol={protocol}")
+            }
             (Some(key), None) => {
-                let advice = if protocol.has_sasl() || credentials.is_some() { "SASL_SSL" } else { "SSL" };
+                let advice =
+                    if protocol.has_sasl() || credentials.is_some() { "SASL_SSL" } else { "SSL" };
                 return Err(SecurityError::new(format!(
                     "{key} has no effect without security.protocol: set it, probably to {advice}"
                 )));
@@ -136,13 +163,15 @@ impl SecuritySettings {
     }
 }
 
-/// Refuses an address such as `SSL://host:9093` if the connection would have less protection than the address names.
+/// Refuses an address such as `SSL://host:9093` if the connection would have less protection than
+/// the address names.
 fn check_schemes(bootstrap: &str, protocol: SecurityProtocol) -> SecurityResult<()> {
     let schemes = bootstrap.split(',').filter_map(|address| address.split_once("://"));
     for named in schemes.filter_map(|(scheme, _)| scheme.parse::<SecurityProtocol>().ok()) {
         if (named.has_tls() && !protocol.has_tls()) || (named.has_sasl() && !protocol.has_sasl()) {
             return Err(SecurityError::new(format!(
-                "bootstrap.servers has `{named}://`, but security.protocol is {protocol}: set security.protocol={named}"
+                "bootstrap.servers has `{named}://`, but security.protocol is {protocol}: set \
+                 security.protocol={named}"
             )));
         }
     }

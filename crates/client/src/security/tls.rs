@@ -22,8 +22,8 @@ use crate::error::{Error, Result};
 /// let cluster = ClientConfig::new("broker1:9093").tls(tls);
 /// ```
 ///
-/// Files are read when a client is built, and again for each new connection. If changed files are invalid, the client logs a
-/// warning and keeps the previous certificates.
+/// Files are read when a client is built, and again for each new connection. If changed files are
+/// invalid, the client logs a warning and keeps the previous certificates.
 ///
 /// # Unusual certificates
 ///
@@ -65,7 +65,8 @@ impl Tls {
         Self::default()
     }
 
-    /// Uses this configuration as it is. It cannot be combined with other methods or with `ssl.*` settings.
+    /// Uses this configuration as it is. It cannot be combined with other methods or with `ssl.*`
+    /// settings.
     #[cfg(feature = "rustls")]
     pub fn rustls(config: Arc<rustls::ClientConfig>) -> Self {
         Self { own_config: Some(config), ..Self::default() }
@@ -85,7 +86,8 @@ impl Tls {
         self
     }
 
-    /// Sets the client's certificate chain and private key for mutual TLS, as PEM files. Both can be the same file.
+    /// Sets the client's certificate chain and private key for mutual TLS, as PEM files. Both can
+    /// be the same file.
     #[must_use]
     pub fn identity_files(mut self, chain: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.settings.keystore.location = Some(chain.into());
@@ -93,7 +95,8 @@ impl Tls {
         Self { replacement: Arc::default(), ..self }
     }
 
-    /// Sets the client's certificate chain and private key for mutual TLS (ssl.keystore.certificate.chain, ssl.keystore.key).
+    /// Sets the client's certificate chain and private key for mutual TLS
+    /// (ssl.keystore.certificate.chain, ssl.keystore.key).
     #[must_use]
     pub fn identity_pem(mut self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Self {
         self.settings.keystore.certificates = Some(Secret::new(chain.into()));
@@ -108,7 +111,8 @@ impl Tls {
         self
     }
 
-    /// Accepts every certificate. An attacker in the network can then read and change all records and passwords.
+    /// Accepts every certificate. An attacker in the network can then read and change all records
+    /// and passwords.
     ///
     /// For a self-signed certificate, pass that certificate to [`ca_file`](Self::ca_file) instead.
     #[must_use]
@@ -117,14 +121,22 @@ impl Tls {
         self
     }
 
-    /// Replaces the certificate chain and the key in all clients that were built with a clone of this value. Open connections stay.
+    /// Replaces the certificate chain and the key in all clients that were built with a clone of
+    /// this value. Open connections stay.
     ///
     /// # Errors
-    /// The PEM is invalid, or the key does not belong to the certificate. The previous identity then stays.
-    pub fn replace_identity(&self, chain: impl Into<Vec<u8>>, key: impl Into<Vec<u8>>) -> Result<()> {
+    /// The PEM is invalid, or the key does not belong to the certificate. The previous identity
+    /// then stays.
+    pub fn replace_identity(
+        &self,
+        chain: impl Into<Vec<u8>>,
+        key: impl Into<Vec<u8>>,
+    ) -> Result<()> {
         let identity = [chain.into(), key.into()].map(Secret::new);
         let settings = self.settings_with(Some(&identity));
-        self.check_own_config(&settings).and_then(|()| settings.identity()).map_err(Error::config)?;
+        self.check_own_config(&settings)
+            .and_then(|()| settings.identity())
+            .map_err(Error::config)?;
         self.replacement.store(Some(Arc::new(identity)));
         Ok(())
     }
@@ -132,7 +144,8 @@ impl Tls {
     fn settings_with(&self, identity: Option<&[SecretBytes; 2]>) -> SslSettings {
         let mut settings = self.settings.clone();
         if let Some([chain, key]) = identity.cloned() {
-            settings.keystore = StoreSettings { certificates: Some(chain), ..StoreSettings::default() };
+            settings.keystore =
+                StoreSettings { certificates: Some(chain), ..StoreSettings::default() };
             (settings.key, settings.key_location) = (Some(key), None);
         }
         settings
@@ -140,7 +153,9 @@ impl Tls {
 
     fn check_own_config(&self, settings: &SslSettings) -> SecurityResult<()> {
         if self.own_config.is_some() && *settings != SslSettings::default() {
-            return Err(SecurityError::new("`Tls::rustls` cannot be combined with other settings of TLS"));
+            return Err(SecurityError::new(
+                "`Tls::rustls` cannot be combined with other settings of TLS",
+            ));
         }
         Ok(())
     }
@@ -158,7 +173,8 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// The inputs of a TLS configuration. File contents are compared, because a replaced file can have the same size and modification time.
+/// The inputs of a TLS configuration. File contents are compared, because a replaced file can have
+/// the same size and modification time.
 #[derive(PartialEq)]
 struct TlsInputs {
     settings: SslSettings,
@@ -171,7 +187,8 @@ pub(crate) struct TlsConfigSource(Arc<Mutex<LoadedTls>>);
 
 struct LoadedTls {
     tls: Tls,
-    /// The inputs of the last attempt, even if it has failed: each change causes at most one warning.
+    /// The inputs of the last attempt, even if it has failed: each change causes at most one
+    /// warning.
     inputs: TlsInputs,
     config: Arc<rustls::ClientConfig>,
 }
@@ -183,16 +200,20 @@ impl TlsConfigSource {
         tls.check_own_config(&inputs.settings)?;
         let config = tls.own_config.clone().map_or_else(|| inputs.settings.client_config(), Ok)?;
         if tls.settings.accepts_any_certificate {
-            tracing::warn!("the certificates of brokers are not checked: an attacker can act as a broker");
+            tracing::warn!(
+                "the certificates of brokers are not checked: an attacker can act as a broker"
+            );
         } else if tls.settings.accepts_any_name {
             tracing::warn!(
-                "ssl.endpoint.identification.algorithm is empty: each certificate of a trusted CA is accepted for each broker"
+                "ssl.endpoint.identification.algorithm is empty: each certificate of a trusted CA \
+                 is accepted for each broker"
             );
         }
         Ok(Self(Arc::new(Mutex::new(LoadedTls { tls, inputs, config }))))
     }
 
-    /// Makes each connection check the broker's certificate, until a file changes. Returns the new configuration.
+    /// Makes each connection check the broker's certificate, until a file changes. Returns the new
+    /// configuration.
     #[cfg(feature = "doctor")]
     pub(crate) async fn disable_resumption(&self) -> Arc<rustls::ClientConfig> {
         let mut loaded = self.0.lock().await;
@@ -200,7 +221,8 @@ impl TlsConfigSource {
         Arc::clone(&loaded.config)
     }
 
-    /// Returns the configuration for a new connection. Connections wait for each other here, so a hanging disk holds one thread.
+    /// Returns the configuration for a new connection. Connections wait for each other here, so a
+    /// hanging disk holds one thread.
     pub(crate) async fn current(&self) -> SecurityResult<Arc<rustls::ClientConfig>> {
         let mut loaded = Arc::clone(&self.0).lock_owned().await;
         unblock(move || {
@@ -209,7 +231,8 @@ impl TlsConfigSource {
                 match inputs.settings.client_config() {
                     Ok(config) => loaded.config = config,
                     Err(error) => tracing::warn!(
-                        "keeping the previous certificates, because the new ones are invalid: {error}"
+                        "keeping the previous certificates, because the new ones are invalid: \
+                         {error}"
                     ),
                 }
                 loaded.inputs = inputs;

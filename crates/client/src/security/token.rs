@@ -25,7 +25,8 @@ impl Token {
         Self::of(BearerToken { value: Secret::new(value.into()), expires_at })
     }
 
-    /// Creates a JWT without a signature (`alg: none`). Only a broker that is configured for tests accepts it.
+    /// Creates a JWT without a signature (`alg: none`). Only a broker that is configured for tests
+    /// accepts it.
     pub fn unsecured_for_tests(user: &str, lifetime: Duration) -> Self {
         Self::of(BearerToken::unsecured(user, lifetime))
     }
@@ -44,17 +45,19 @@ impl Token {
 
 /// The source of a client's tokens. Closures that return a future implement it.
 ///
-/// A client calls it at its start and before each token expires, even while it is idle. One call serves all its connections. The
-/// future runs on the client's own tokio runtime, so it must not block.
+/// A client calls it at its start and before each token expires, even while it is idle. One call
+/// serves all its connections. The future runs on the client's own tokio runtime, so it must not
+/// block.
 pub trait TokenProvider: Send + Sync + 'static {
     /// Returns a new token.
     ///
     /// # Errors
-    /// While the previous token is valid, the error is logged. After that, logins fail with its text. The client tries again after
-    /// sasl.login.retry.backoff.ms.
+    /// While the previous token is valid, the error is logged. After that, logins fail with its
+    /// text. The client tries again after sasl.login.retry.backoff.ms.
     fn token(&self) -> impl Future<Output = Result<Token, BoxError>> + Send;
 
-    /// Returns the time after which the client cancels [`token`](Self::token) and calls it again. The default is two minutes.
+    /// Returns the time after which the client cancels [`token`](Self::token) and calls it again.
+    /// The default is two minutes.
     fn token_timeout(&self) -> Duration {
         FETCH_TIMEOUT
     }
@@ -89,7 +92,10 @@ impl<T> AnyProvider<T> {
         F: Future<Output = SecurityResult<T>> + Send + 'static,
     {
         let provider = Arc::new(provider);
-        Self { fetch: Arc::new(move || Box::pin(fetch(Arc::clone(&provider)))), timeout: FETCH_TIMEOUT }
+        Self {
+            fetch: Arc::new(move || Box::pin(fetch(Arc::clone(&provider)))),
+            timeout: FETCH_TIMEOUT,
+        }
     }
 
     pub(super) fn with_timeout(self, timeout: Duration) -> Self {

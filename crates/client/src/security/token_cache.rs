@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::SecurityResult;
 use super::token::{AnyProvider, Token};
 
-/// Waiting logins tolerate this number of retriable errors. Then they fail, so that callers see the reason.
+/// Waiting logins tolerate this number of retriable errors. Then they fail, so that callers see the
+/// reason.
 const SILENT_RETRIES: u32 = 3;
 /// Tokens with a longer lifetime are refreshed as if they had this one.
 const LIFETIME_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -63,7 +64,8 @@ impl TokenCache {
         loop {
             let current = updates.borrow_and_update().clone();
             match current {
-                // The token has expired without a refresh, for example because timers stop while the machine is suspended. Refresh it now.
+                // The token has expired without a refresh, for example because timers stop while
+                // the machine is suspended. Refresh it now.
                 Some(Ok(token)) if token.remaining_lifetime().is_none() => {
                     self.early_refresh.notify_waiters();
                 }
@@ -75,7 +77,8 @@ impl TokenCache {
         }
     }
 
-    /// Replaces a token that a broker has refused, because it may be revoked. The rate is limited by the longest backoff.
+    /// Replaces a token that a broker has refused, because it may be revoked. The rate is limited
+    /// by the longest backoff.
     pub(super) fn note_refusal(&self, token: &CachedToken) {
         if token.fetched_at.elapsed() >= self.schedule.backoff_max {
             self.early_refresh.notify_waiters();
@@ -102,8 +105,10 @@ impl TokenCache {
                 Ok(token) => return token,
                 Err(error) => error.context("cannot get a token"),
             };
-            if matches!(&*self.current.borrow(), Some(Ok(token)) if token.remaining_lifetime().is_some()) {
-                let (since, now) = (CoreInstant::ORIGIN, CoreInstant::ORIGIN + started_at.elapsed());
+            if matches!(&*self.current.borrow(), Some(Ok(token)) if token.remaining_lifetime().is_some())
+            {
+                let (since, now) =
+                    (CoreInstant::ORIGIN, CoreInstant::ORIGIN + started_at.elapsed());
                 let cause = format_args!("{error}; the previous token is still valid");
                 warnings.note_failing(Activity::RefreshToken, "the OAuth token", cause, since, now);
             } else if !error.is_retriable() || failures >= SILENT_RETRIES {
@@ -127,8 +132,10 @@ impl TokenCache {
         let response = InitialResponse { authzid: String::new(), token: bearer.value, extensions };
         response.validate()?;
         if let Ok(age) = bearer.expires_at.elapsed() {
-            let text =
-                format!("the new token expired {} s ago: check its source and the clock", age.as_secs());
+            let text = format!(
+                "the new token expired {} s ago: check its source and the clock",
+                age.as_secs()
+            );
             return Err(SecurityError::new(text));
         }
         Ok(CachedToken {
@@ -189,14 +196,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn security_23_retriable_error_does_not_fail_the_login() {
-        let cache = start(|call| if call < 3 { Err(SecurityError::retriable("busy")) } else { Ok(()) });
+        let cache =
+            start(|call| if call < 3 { Err(SecurityError::retriable("busy")) } else { Ok(()) });
         assert_eq!(number(&cache).await, 3);
     }
 
     #[tokio::test(start_paused = true)]
     async fn provider_is_called_again_after_a_panic() {
         let cache = start(|call| if call == 1 { panic!("a bug in the provider") } else { Ok(()) });
-        assert_eq!(cache.token().await.unwrap_err().to_string(), "cannot get a token: the provider panicked");
+        assert_eq!(
+            cache.token().await.unwrap_err().to_string(),
+            "cannot get a token: the provider panicked"
+        );
         sleep(Duration::from_secs(2)).await;
         assert_eq!(number(&cache).await, 2);
     }

@@ -11,7 +11,8 @@ use milena_settings::printable_value;
 
 use super::SecurityResult;
 
-/// The values are read when a client is built, because their meaning depends on each other. An empty value counts as not set.
+/// The values are read when a client is built, because their meaning depends on each other. An
+/// empty value counts as not set.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SettingValues(pub(super) BTreeMap<String, Secret>);
 
@@ -27,8 +28,9 @@ impl SettingValues {
     ) -> SecurityResult<Option<T>> {
         self.text(key)
             .map(|value| {
-                parse(value)
-                    .map_err(|error| error.context(format_args!("`{key}={}`", printable_value(value))))
+                parse(value).map_err(|error| {
+                    error.context(format_args!("`{key}={}`", printable_value(value)))
+                })
             })
             .transpose()
     }
@@ -39,8 +41,13 @@ impl SettingValues {
         default: T,
         range: RangeInclusive<T>,
     ) -> SecurityResult<T> {
-        let expected =
-            || SecurityError::new(format!("expected a number from {} to {}", range.start(), range.end()));
+        let expected = || {
+            SecurityError::new(format!(
+                "expected a number from {} to {}",
+                range.start(),
+                range.end()
+            ))
+        };
         let number = self.parse(key, |value| {
             value.parse().ok().filter(|number| range.contains(number)).ok_or_else(expected)
         })?;
@@ -59,24 +66,34 @@ impl SettingValues {
     #[cfg(feature = "oidc")]
     pub(super) fn boolean(&self, key: &str) -> SecurityResult<bool> {
         let parse = |value: &str| {
-            value.to_ascii_lowercase().parse().map_err(|_| SecurityError::new("expected `true` or `false`"))
+            value
+                .to_ascii_lowercase()
+                .parse()
+                .map_err(|_| SecurityError::new("expected `true` or `false`"))
         };
         Ok(self.parse(key, parse)?.unwrap_or(false))
     }
 
-    /// Returns the name of a Java class without its package. It must be one whose behaviour this client has.
-    pub(super) fn class(&self, key: &str, known: &[&'static str]) -> SecurityResult<Option<&'static str>> {
+    /// Returns the name of a Java class without its package. It must be one whose behaviour this
+    /// client has.
+    pub(super) fn class(
+        &self,
+        key: &str,
+        known: &[&'static str],
+    ) -> SecurityResult<Option<&'static str>> {
         self.parse(key, |class| {
-            known.iter().copied().find(|name| class.rsplit('.').next() == Some(name)).ok_or_else(|| {
-                let built_in = if known.is_empty() {
-                    String::new()
-                } else {
-                    format!(", or use one of {}", known.join(", "))
-                };
-                SecurityError::new(format!(
-                    "this client cannot load Java classes: remove the setting{built_in}"
-                ))
-            })
+            known.iter().copied().find(|name| class.rsplit('.').next() == Some(name)).ok_or_else(
+                || {
+                    let built_in = if known.is_empty() {
+                        String::new()
+                    } else {
+                        format!(", or use one of {}", known.join(", "))
+                    };
+                    SecurityError::new(format!(
+                        "this client cannot load Java classes: remove the setting{built_in}"
+                    ))
+                },
+            )
         })
     }
 }

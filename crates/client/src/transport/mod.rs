@@ -1,5 +1,5 @@
-//! The transport of a client's connections (Kafka: `TransportLayer` and `ChannelBuilder`). A [`Connector`] opens streams, and connections
-//! work with any stream.
+//! The transport of a client's connections (Kafka: `TransportLayer` and `ChannelBuilder`). A
+//! [`Connector`] opens streams, and connections work with any stream.
 
 mod progress;
 #[cfg(feature = "simulation")]
@@ -46,15 +46,17 @@ pub(crate) trait Connector: Send + Sync + 'static {
         machine.resolve(broker.host, broker.port)
     }
 
-    /// Opens a stream on which Kafka requests can be sent. `address` is what [`resolve`](Self::resolve) has returned for `broker`.
-    /// Dropping the future cancels the attempt.
+    /// Opens a stream on which Kafka requests can be sent. `address` is what
+    /// [`resolve`](Self::resolve) has returned for `broker`. Dropping the future cancels the
+    /// attempt.
     fn connect(
         &self,
         broker: HostPort<'_>,
         address: SocketAddr,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// Returns how many written bytes still wait in the stream's buffer. 0 if the system does not report it.
+    /// Returns how many written bytes still wait in the stream's buffer. 0 if the system does not
+    /// report it.
     fn unsent_bytes(_stream: &Self::Stream) -> u64 {
         0
     }
@@ -74,7 +76,8 @@ mod tests {
     use super::*;
     use crate::{Producer, Record};
 
-    /// Connects to a broker through a buffer in memory. Like TLS, its streams buffer bytes until they are flushed.
+    /// Connects to a broker through a buffer in memory. Like TLS, its streams buffer bytes until
+    /// they are flushed.
     #[derive(Clone, Default)]
     struct MemoryConnector {
         hosts: Arc<Mutex<Vec<String>>>,
@@ -88,7 +91,11 @@ mod tests {
     impl Connector for MemoryConnector {
         type Stream = BufWriter<DuplexStream>;
 
-        async fn connect(&self, broker: HostPort<'_>, address: SocketAddr) -> io::Result<Self::Stream> {
+        async fn connect(
+            &self,
+            broker: HostPort<'_>,
+            address: SocketAddr,
+        ) -> io::Result<Self::Stream> {
             self.hosts.lock().unwrap_or_else(PoisonError::into_inner).push(broker.host.to_owned());
             let mut socket = TcpConnector::default().connect(broker, address).await?;
             let (near, mut far) = duplex(Self::PIPE_BYTES);

@@ -14,8 +14,8 @@ use tokio::time::{Instant, Sleep, sleep};
 /// The time between two checks of a stream that has bytes to send.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A stream that reports when bytes that were waiting in the send buffer are transmitted. A write alone proves nothing: Linux accepts 4 MiB
-/// without sending them.
+/// A stream that reports when bytes that were waiting in the send buffer are transmitted. A write
+/// alone proves nothing: Linux accepts 4 MiB without sending them.
 ///
 /// It must be below TLS, which has its own buffer.
 pub(crate) struct ProgressReporter<'a, S> {
@@ -99,7 +99,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for ProgressReporter<'_, S> {
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for ProgressReporter<'_, S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let result = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.record_write(result, cx)
     }
@@ -153,8 +157,12 @@ mod tests {
     async fn unhealthy_60_draining_socket_shows_progress() -> io::Result<()> {
         static UNSENT: AtomicU64 = AtomicU64::new(0);
         let ((stream, _peer), (events, mut reports)) = (duplex(4), mpsc::channel(4));
-        let mut stream =
-            ProgressReporter::new(stream, |_| UNSENT.load(Ordering::Relaxed), ConnectionId(1), &events);
+        let mut stream = ProgressReporter::new(
+            stream,
+            |_| UNSENT.load(Ordering::Relaxed),
+            ConnectionId(1),
+            &events,
+        );
         stream.write_all(b"fits").await?;
         for (unsent, has_moved) in [(4, false), (3, true), (3, false), (0, true), (0, false)] {
             UNSENT.store(unsent, Ordering::Relaxed);

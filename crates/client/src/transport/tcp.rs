@@ -15,8 +15,9 @@ use tokio::net::{TcpSocket, TcpStream};
 use super::Connector;
 use crate::machine::Machine;
 
-/// An idle connection sends a keepalive probe after this time. Firewalls, NAT gateways and load balancers forget idle connections after
-/// a few minutes, and then drop their packets without a reset, which costs request.timeout.ms. The system's default of two hours is too late.
+/// An idle connection sends a keepalive probe after this time. Firewalls, NAT gateways and load
+/// balancers forget idle connections after a few minutes, and then drop their packets without a
+/// reset, which costs request.timeout.ms. The system's default of two hours is too late.
 const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// Opens plain TCP connections.
@@ -40,7 +41,8 @@ impl TcpConnector {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         // Nagle's algorithm would delay small requests (behaviour field_18).
         socket.set_nodelay(true)?;
-        SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE_TIME))?;
+        SockRef::from(&socket)
+            .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE_IDLE_TIME))?;
         if let Some(bytes) = self.send_buffer {
             socket.set_send_buffer_size(bytes)?;
         }
@@ -54,13 +56,20 @@ impl TcpConnector {
 impl Connector for TcpConnector {
     type Stream = TcpStream;
 
-    async fn resolve(&self, machine: &Machine, broker: HostPort<'_>) -> io::Result<Vec<SocketAddr>> {
+    async fn resolve(
+        &self,
+        machine: &Machine,
+        broker: HostPort<'_>,
+    ) -> io::Result<Vec<SocketAddr>> {
         let route = self.router.route(broker);
         let first_hop = match route {
             Route::Direct => broker,
             Route::Mapped(address) | Route::Proxied { proxy: address, .. } => address,
         };
-        machine.resolve(first_hop.host, first_hop.port).await.map_err(|error| name_proxy(route, error))
+        machine
+            .resolve(first_hop.host, first_hop.port)
+            .await
+            .map_err(|error| name_proxy(route, error))
     }
 
     async fn connect(&self, broker: HostPort<'_>, address: SocketAddr) -> io::Result<TcpStream> {
@@ -69,7 +78,9 @@ impl Connector for TcpConnector {
             let socket = self.socket_for(address)?.connect(address).await?;
             match route {
                 Route::Direct | Route::Mapped(_) => Ok(socket),
-                Route::Proxied { target, .. } => socks::connect(socket, target.host, target.port).await,
+                Route::Proxied { target, .. } => {
+                    socks::connect(socket, target.host, target.port).await
+                }
             }
         };
         connecting.await.map_err(|error| name_proxy(route, error))
@@ -78,19 +89,22 @@ impl Connector for TcpConnector {
     #[cfg(target_os = "linux")]
     #[allow(
         unsafe_code,
-        reason = "no safe wrapper has this ioctl, and TCP_NOTSENT_LOWAT costs a quarter of the throughput"
+        reason = "no safe wrapper has this ioctl, and TCP_NOTSENT_LOWAT costs a quarter of the \
+            throughput"
     )]
     fn unsent_bytes(stream: &TcpStream) -> u64 {
         use std::os::fd::AsRawFd;
 
         let mut bytes: libc::c_int = 0;
-        // SAFETY: the descriptor is open, and SIOCOUTQNSD writes one int. After an error, `bytes` is still 0.
+        // SAFETY: the descriptor is open, and SIOCOUTQNSD writes one int. After an error, `bytes`
+        // is still 0.
         unsafe { libc::ioctl(stream.as_raw_fd(), libc::SIOCOUTQNSD as _, &raw mut bytes) };
         u64::try_from(bytes).unwrap_or(0)
     }
 }
 
-/// Says that an error is about the proxy, which may have refused the connection or reported a failure of its own. The core adds the route.
+/// Says that an error is about the proxy, which may have refused the connection or reported a
+/// failure of its own. The core adds the route.
 fn name_proxy(route: Route<'_>, error: io::Error) -> io::Error {
     match route {
         Route::Direct | Route::Mapped(_) => error,

@@ -1,4 +1,5 @@
-//! TLS on top of the stream of a [`Connector`], and the errors if only one side uses it (behaviour security_12).
+//! TLS on top of the stream of a [`Connector`], and the errors if only one side uses it (behaviour
+//! security_12).
 //!
 //! Kafka: `SslTransportLayer`.
 
@@ -19,8 +20,8 @@ use tokio_rustls::client::TlsStream;
 use super::{ChannelBuilder, Connector};
 use crate::security::TlsConfigSource;
 
-/// The size of the buffer between the socket and rustls, which by itself reads 4 KiB at a time. That many system calls would cost more than
-/// the decryption.
+/// The size of the buffer between the socket and rustls, which by itself reads 4 KiB at a time.
+/// That many system calls would cost more than the decryption.
 const READ_BUFFER_SIZE: usize = 128 << 10;
 /// The maximum of encrypted bytes that wait for the socket. One system call writes them.
 const WRITE_BUFFER_SIZE: usize = 256 << 10;
@@ -48,15 +49,15 @@ impl<C: Connector> ChannelBuilder<C> {
             .connect_with(name, stream, |session| session.set_buffer_limit(Some(WRITE_BUFFER_SIZE)))
             .await
         {
-            Err(error) if tls::explain(&error).is_none() => {
-                Err(match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(broker, address)).await {
+            Err(error) if tls::explain(&error).is_none() => Err(
+                match timeout(DIAGNOSIS_TIMEOUT, self.answers_without_tls(broker, address)).await {
                     Ok(Ok(true)) => io::Error::other(PlaintextListener),
                     _ => io::Error::new(
                         io::ErrorKind::ConnectionAborted,
                         format!("the connection was closed in the TLS handshake: {error}"),
                     ),
-                })
-            }
+                },
+            ),
             Err(error) => Err(error),
             Ok(stream) => {
                 let (_, session) = stream.get_ref();
@@ -66,11 +67,15 @@ impl<C: Connector> ChannelBuilder<C> {
         }
     }
 
-    /// Checks whether the listener answers a plaintext request. A listener without TLS closes the connection silently, but so does a broker
-    /// that stops. Only the first is a final error.
+    /// Checks whether the listener answers a plaintext request. A listener without TLS closes the
+    /// connection silently, but so does a broker that stops. Only the first is a final error.
     ///
     /// This request contains no data of the client, and its connection is used for nothing else.
-    async fn answers_without_tls(&self, broker: HostPort<'_>, address: SocketAddr) -> io::Result<bool> {
+    async fn answers_without_tls(
+        &self,
+        broker: HostPort<'_>,
+        address: SocketAddr,
+    ) -> io::Result<bool> {
         const CORRELATION_ID: i32 = 0x7157;
         let request = encode_request(&ApiVersionsRequest::default(), 0, CORRELATION_ID, None)
             .map_err(io::Error::other)?;
@@ -81,8 +86,13 @@ impl<C: Connector> ChannelBuilder<C> {
         Ok(stream.read_i32().await? == CORRELATION_ID)
     }
 
-    /// Returns the event that explains an error of TLS. Returns `None` for other errors, which are retriable.
-    pub(crate) fn explain_tls_failure(&self, connection: ConnectionId, error: &io::Error) -> Option<Event> {
+    /// Returns the event that explains an error of TLS. Returns `None` for other errors, which are
+    /// retriable.
+    pub(crate) fn explain_tls_failure(
+        &self,
+        connection: ConnectionId,
+        error: &io::Error,
+    ) -> Option<Event> {
         let advice = |has_tls| SecurityProtocol::of(has_tls, self.security.authenticator.is_some());
         let cause = error.get_ref()?;
         let (reason, is_wrong_protocol) = if cause.is::<PlaintextListener>() {
@@ -96,8 +106,8 @@ impl<C: Connector> ChannelBuilder<C> {
     }
 }
 
-/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate after the handshake (behaviour
-/// security_10).
+/// Prefers the broker's alert to a failed write. In TLS 1.3 a broker refuses a client certificate
+/// after the handshake (behaviour security_10).
 pub(crate) async fn alert_or<S: AsyncRead + AsyncWrite + Unpin>(
     error: io::Error,
     stream: &mut TlsStream<S>,

@@ -49,7 +49,8 @@ async fn security_10_foreign_certificate_is_not_sent() {
 
 #[tokio::test]
 async fn security_51_log_has_the_principal_as_an_acl_needs_it() {
-    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let authorizer =
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let broker = TestBroker::start(&[MUTUAL[0], authorizer]).await;
     let own = CA.issue("CN=build #1", &[]).unwrap();
     log();
@@ -62,11 +63,13 @@ async fn security_51_log_has_the_principal_as_an_acl_needs_it() {
 async fn security_11_changed_files_reach_new_connections() {
     let (broker, folder) = (TestBroker::start(MUTUAL).await, tempfile::tempdir().unwrap());
     let (chain, key) = (folder.path().join("chain"), folder.path().join("key"));
-    let [old, new] = [&CertificateAuthority::new().unwrap(), &CA].map(|ca| ca.issue("CN=ada", &[]).unwrap());
+    let [old, new] =
+        [&CertificateAuthority::new().unwrap(), &CA].map(|ca| ca.issue("CN=ada", &[]).unwrap());
     fs::write(&chain, old.certificate).unwrap();
     fs::write(&key, old.key).unwrap();
-    let producer =
-        Producer::builder(broker.at("SSL").tls(trust().identity_files(&chain, &key))).build().unwrap();
+    let producer = Producer::builder(broker.at("SSL").tls(trust().identity_files(&chain, &key)))
+        .build()
+        .unwrap();
 
     fs::write(chain.with_extension("new"), new.certificate).unwrap();
     fs::rename(chain.with_extension("new"), &chain).unwrap();
@@ -77,7 +80,8 @@ async fn security_11_changed_files_reach_new_connections() {
             "certificate that it trusts",
         );
     }
-    let warning = format!("`{}`: the private key does not belong to the certificate", chain.display());
+    let warning =
+        format!("`{}`: the private key does not belong to the certificate", chain.display());
     assert_eq!(log().matches(&warning).count(), 1);
 
     fs::write(&key, new.key).unwrap();
@@ -146,8 +150,10 @@ async fn security_63_end_within_a_frame_has_its_own_error() {
 
 #[tokio::test]
 async fn security_14_silent_handshake_has_the_setup_timeout() {
-    let address = serve(async |mut socket| socket.read_to_end(&mut Vec::new()).await.map(drop)).await;
-    let timeouts = [("socket.connection.setup.timeout.ms", "200"), ("request.timeout.ms", "600000")];
+    let address =
+        serve(async |mut socket| socket.read_to_end(&mut Vec::new()).await.map(drop)).await;
+    let timeouts =
+        [("socket.connection.setup.timeout.ms", "200"), ("request.timeout.ms", "600000")];
     let config = with(ClientConfig::new(address).tls(trust()), &timeouts);
     assert_error(
         &timeout(LIMIT, config.check()).await.unwrap().unwrap_err(),
@@ -179,7 +185,8 @@ async fn security_64_large_batches_pass_the_bounded_buffers() {
 #[cfg(feature = "rustls")]
 #[tokio::test]
 async fn own_rustls_config_is_used_as_it_is() {
-    let (broker, mut ssl) = (TestBroker::start(&[]).await, milena_security::tls::SslSettings::default());
+    let (broker, mut ssl) =
+        (TestBroker::start(&[]).await, milena_security::tls::SslSettings::default());
     ssl.set("ssl.truststore.certificates", CA.certificate()).unwrap();
     let config = broker.at("SSL").tls(Tls::rustls(ssl.client_config().unwrap()));
     config.check().await.unwrap();

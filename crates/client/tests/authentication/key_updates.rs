@@ -1,4 +1,5 @@
-//! A peer that changes its TLS 1.3 key many times in a row, as Java does. rustls closes such a connection.
+//! A peer that changes its TLS 1.3 key many times in a row, as Java does. rustls closes such a
+//! connection.
 
 use std::io;
 use std::path::Path;
@@ -28,9 +29,11 @@ async fn read_frame(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>
     Ok(frame)
 }
 
-/// Starts a broker behind a proxy that adds TLS, and sends too many key updates before every second response of `api`.
+/// Starts a broker behind a proxy that adds TLS, and sends too many key updates before every second
+/// response of `api`.
 ///
-/// The broker has handled the request by then, so the client loses the response to a request that has succeeded.
+/// The broker has handled the request by then, so the client loses the response to a request that
+/// has succeeded.
 async fn start_broker_that_updates_keys(folder: &Path, api: ApiKey) -> (Broker, ClientConfig) {
     let broker_address = Arc::new(OnceLock::<String>::new());
     let shared = (tls_acceptor(), Arc::clone(&broker_address), Arc::new(AtomicUsize::new(0)));
@@ -63,7 +66,8 @@ async fn start_broker_that_updates_keys(folder: &Path, api: ApiKey) -> (Broker, 
     (broker, ClientConfig::new(proxy_address).tls(trust()))
 }
 
-/// Writes each number as a batch of its own, and checks that it is reported at the offset with that number.
+/// Writes each number as a batch of its own, and checks that it is reported at the offset with that
+/// number.
 async fn write_numbers(producer: &Producer) {
     for number in 0..BATCHES {
         let value = number.to_string();
@@ -89,7 +93,8 @@ async fn security_61_consumer_reconnects_and_reads_each_record_once() {
     let (_broker, config) = start_broker_that_updates_keys(folder.path(), ApiKey::Fetch).await;
     write_numbers(&Producer::builder(&config).build().unwrap()).await;
     // With this limit, each response has one batch.
-    let mut consumer = Consumer::builder(&config).set("max.partition.fetch.bytes", "1").build().unwrap();
+    let mut consumer =
+        Consumer::builder(&config).set("max.partition.fetch.bytes", "1").build().unwrap();
     consumer.assign([(TopicPartition::new("t", 0), StartAt::Offset(0))]).unwrap();
     {
         let mut records = consumer.stream();
@@ -117,7 +122,8 @@ async fn security_61_broker_closes_the_connection_only_after_too_many_key_update
         stream.flush().await?;
         read_frame(&mut stream).await
     };
-    // As with Java, the updates follow a response. The broker may read earlier ones while it is still in the handshake.
+    // As with Java, the updates follow a response. The broker may read earlier ones while it is
+    // still in the handshake.
     call_after(0).await.unwrap();
     assert!(call_after(ACCEPTED_KEY_UPDATES).await.is_ok());
     assert!(call_after(ACCEPTED_KEY_UPDATES + 1).await.is_err());

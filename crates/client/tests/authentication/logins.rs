@@ -2,7 +2,9 @@
 
 use milena::consumer::StartAt;
 use milena::security::Sasl;
-use milena::{Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition};
+use milena::{
+    Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition,
+};
 use milena_protocol::messages::*;
 use milena_protocol::{ApiKey, Decoder, decode_request_head, encode_response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,14 +21,18 @@ async fn read_frame(socket: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 /// A broker from before SaslAuthenticate.
 async fn old_broker(mut socket: TcpStream) -> std::io::Result<()> {
     let apis = [(ApiKey::SaslHandshake, 0), (ApiKey::Metadata, 4)];
-    let api_keys =
-        apis.map(|(api, max_version)| ApiVersion { api_key: api as i16, min_version: 0, max_version });
+    let api_keys = apis.map(|(api, max_version)| ApiVersion {
+        api_key: api as i16,
+        min_version: 0,
+        max_version,
+    });
     for api in [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::Metadata] {
         if api == ApiKey::Metadata {
             assert_eq!(read_frame(&mut socket).await?, b"\0ada\0MARKER");
             socket.write_u32(0).await?;
         }
-        let head = decode_request_head(&mut Decoder::new(read_frame(&mut socket).await?.into())).unwrap();
+        let head =
+            decode_request_head(&mut Decoder::new(read_frame(&mut socket).await?.into())).unwrap();
         assert_eq!(head.api(), Some(api));
         let (version, id) = (head.api_version, head.correlation_id);
         let brokers = vec![MetadataResponseBroker {
@@ -41,8 +47,15 @@ async fn old_broker(mut socket: TcpStream) -> std::io::Result<()> {
                 id,
                 &ApiVersionsResponse { api_keys: api_keys.to_vec(), ..Default::default() },
             ),
-            ApiKey::SaslHandshake => encode_response(api, version, id, &SaslHandshakeResponse::default()),
-            _ => encode_response(api, version, id, &MetadataResponse { brokers, ..Default::default() }),
+            ApiKey::SaslHandshake => {
+                encode_response(api, version, id, &SaslHandshakeResponse::default())
+            }
+            _ => encode_response(
+                api,
+                version,
+                id,
+                &MetadataResponse { brokers, ..Default::default() },
+            ),
         };
         socket.write_all(&response.unwrap().to_bytes()).await?;
     }
@@ -55,12 +68,17 @@ async fn security_16_tokens_are_bare_after_handshake_0() {
     assert!(outcome.is_ok(), "{outcome:?}");
 }
 
-/// Unlike Apache Kafka, this broker accepts the name in the first message. The command `secured-kafka` checks the other case.
+/// Unlike Apache Kafka, this broker accepts the name in the first message. The command
+/// `secured-kafka` checks the other case.
 #[tokio::test]
 async fn security_19_wrong_password_has_no_hint_about_ascii() {
     let broker = TestBroker::start(&[]).await;
-    let error =
-        broker.at("SASL_PLAINTEXT").sasl(Sasl::scram_sha_512("žofie", "MARKER")).check().await.unwrap_err();
+    let error = broker
+        .at("SASL_PLAINTEXT")
+        .sasl(Sasl::scram_sha_512("žofie", "MARKER"))
+        .check()
+        .await
+        .unwrap_err();
     assert_error(&error, ErrorKind::NotAuthenticated, "invalid credentials");
     assert!(!error.to_string().contains("ASCII"), "{error}");
 }
@@ -68,17 +86,21 @@ async fn security_19_wrong_password_has_no_hint_about_ascii() {
 #[tokio::test]
 async fn security_28_jaas_and_the_short_form_log_in() {
     let broker = TestBroker::start(&[]).await;
-    let jaas = "shaded.org.apache.kafka.common.security.plain.PlainLoginModule required username='ada' password=\"MARKER\";";
+    let jaas = "shaded.org.apache.kafka.common.security.plain.PlainLoginModule required \
+        username='ada' password=\"MARKER\";";
     let common = [
         ("security.protocol", "sasl_ssl"),
         ("sasl.mechanism", "PLAIN"),
         ("ssl.truststore.certificates", CA.certificate()),
     ];
-    for credentials in
-        [&[("sasl.jaas.config", jaas)][..], &[("sasl.username", "ada"), ("sasl.password", "MARKER")]]
-    {
+    for credentials in [
+        &[("sasl.jaas.config", jaas)][..],
+        &[("sasl.username", "ada"), ("sasl.password", "MARKER")],
+    ] {
         let producer =
-            Producer::builder(with(broker.at("SASL_SSL"), &[&common, credentials].concat())).build().unwrap();
+            Producer::builder(with(broker.at("SASL_SSL"), &[&common, credentials].concat()))
+                .build()
+                .unwrap();
         send(&producer).await.unwrap();
         assert_no_secret(&format!("{producer:?}"));
     }
@@ -87,7 +109,8 @@ async fn security_28_jaas_and_the_short_form_log_in() {
 #[tokio::test]
 async fn security_29_records_continue_after_a_second_login() {
     let broker = TestBroker::start(&[("connections.max.reauth.ms", "2500")]).await;
-    let producer = Producer::builder(broker.at("SASL_SSL").tls(trust()).sasl(ada())).build().unwrap();
+    let producer =
+        Producer::builder(broker.at("SASL_SSL").tls(trust()).sasl(ada())).build().unwrap();
     let mut offsets = 0..;
     let produce = async {
         while !log().contains("re-authenticating") {
@@ -102,7 +125,8 @@ async fn security_29_records_continue_after_a_second_login() {
 async fn security_30_each_waiting_call_gets_the_refusal() {
     let broker = TestBroker::start(&[]).await;
     let config = broker.at("SASL_SSL").tls(trust()).sasl(Sasl::plain("ada", "wrong MARKER"));
-    let (admin, producer) = (Admin::new(&config).unwrap(), Producer::builder(&config).build().unwrap());
+    let (admin, producer) =
+        (Admin::new(&config).unwrap(), Producer::builder(&config).build().unwrap());
     let start = (TopicPartition::new("t", 0), StartAt::End);
     let [mut reader, asker] = [(); 2].map(|()| Consumer::builder(&config).build().unwrap());
     reader.assign([start.clone()]).unwrap();
@@ -154,8 +178,13 @@ async fn security_71_password_file_is_read_again_after_a_failed_login() {
             ("sasl.username", if key == "sasl.password" { "ada" } else { "" }),
             (key, &value),
         ];
-        let producer = Producer::builder(with(broker.at("SASL_PLAINTEXT"), &settings)).build().unwrap();
-        assert_error(&send(&producer).await.unwrap_err(), ErrorKind::NotAuthenticated, "Invalid username");
+        let producer =
+            Producer::builder(with(broker.at("SASL_PLAINTEXT"), &settings)).build().unwrap();
+        assert_error(
+            &send(&producer).await.unwrap_err(),
+            ErrorKind::NotAuthenticated,
+            "Invalid username",
+        );
 
         // While the file is missing, the client keeps trying the old password.
         std::fs::remove_file(&path).unwrap();

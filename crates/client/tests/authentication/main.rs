@@ -1,6 +1,7 @@
 //! TLS and logins with real sockets.
 //!
-//! All secrets in these tests contain [`MARKER`]. Each error and each log line at TRACE is searched for it (security_32).
+//! All secrets in these tests contain [`MARKER`]. Each error and each log line at TRACE is searched
+//! for it (security_32).
 
 #![allow(clippy::unwrap_used)]
 

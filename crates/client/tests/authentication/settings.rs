@@ -25,26 +25,40 @@ fn warnings_of(name: &str, config: ClientConfig) -> Vec<String> {
         .unwrap()
         .join()
         .unwrap();
-    log().lines().filter(|line| line.contains("WARN") && line.contains(name)).map(str::to_owned).collect()
+    log()
+        .lines()
+        .filter(|line| line.contains("WARN") && line.contains(name))
+        .map(str::to_owned)
+        .collect()
 }
 
 #[test]
 fn security_04_unchecked_names_cause_one_warning() {
-    let warnings =
-        warnings_of("any-name", nowhere().tls(trust()).set("ssl.endpoint.identification.algorithm", ""));
-    assert!(matches!(&warnings[..], [warning] if warning.contains("identification")), "{warnings:?}");
+    let warnings = warnings_of(
+        "any-name",
+        nowhere().tls(trust()).set("ssl.endpoint.identification.algorithm", ""),
+    );
+    assert!(
+        matches!(&warnings[..], [warning] if warning.contains("identification")),
+        "{warnings:?}"
+    );
 }
 
 #[test]
 fn security_18_password_without_tls_causes_one_warning() {
     let warnings = warnings_of("without-tls", nowhere().sasl(ada()));
-    assert!(matches!(&warnings[..], [warning] if warning.contains("not encrypted")), "{warnings:?}");
+    assert!(
+        matches!(&warnings[..], [warning] if warning.contains("not encrypted")),
+        "{warnings:?}"
+    );
     assert!(warnings_of("with-tls", nowhere().sasl(ada()).tls(trust())).is_empty());
 }
 
 #[test]
 fn token_endpoint_without_tls_causes_one_warning() {
-    for (name, host, count) in [("remote-endpoint", "0.0.0.0:1", 1), ("local-endpoint", "127.0.0.1:1", 0)] {
+    for (name, host, count) in
+        [("remote-endpoint", "0.0.0.0:1", 1), ("local-endpoint", "127.0.0.1:1", 0)]
+    {
         let settings = [
             ("security.protocol", "SASL_SSL"),
             ("sasl.mechanism", "OAUTHBEARER"),
@@ -59,7 +73,9 @@ fn token_endpoint_without_tls_causes_one_warning() {
 
 #[test]
 fn security_12_address_that_names_more_protection_is_refused() {
-    let at = |scheme| nowhere().set("bootstrap.servers", &format!("127.0.0.1:1, {scheme}://127.0.0.1:2"));
+    let at = |scheme| {
+        nowhere().set("bootstrap.servers", &format!("127.0.0.1:1, {scheme}://127.0.0.1:2"))
+    };
     assert_invalid(&at("ssl"), "set security.protocol=SSL");
     assert_invalid(&at("SASL_SSL").sasl(ada()), "set security.protocol=SASL_SSL");
     assert_invalid(&at("SASL_SSL").tls(trust()), "set security.protocol=SASL_SSL");
@@ -78,8 +94,10 @@ fn security_18_empty_values_and_nul_are_refused() {
 #[test]
 fn security_28_contradicting_login_settings_are_refused() {
     let jaas = |text| ("sasl.jaas.config", text);
-    let (plain, login) =
-        (("sasl.mechanism", "PLAIN"), jaas("PlainLoginModule required username=a password=MARKER;"));
+    let (plain, login) = (
+        ("sasl.mechanism", "PLAIN"),
+        jaas("PlainLoginModule required username=a password=MARKER;"),
+    );
     for (settings, expected) in [
         (&[][..], "set sasl.mechanism"),
         (&[login], "GSSAPI, the default"),
@@ -99,7 +117,10 @@ fn security_28_contradicting_login_settings_are_refused() {
         (&[plain, login, ("sasl.login.class", "com.example.Login")], "cannot load Java classes"),
         (&[plain, login, ("sasl.login.refresh.window.factor", "2")], "from 0.5 to 1"),
     ] {
-        assert_invalid(&with(nowhere().set("security.protocol", "SASL_PLAINTEXT"), settings), expected);
+        assert_invalid(
+            &with(nowhere().set("security.protocol", "SASL_PLAINTEXT"), settings),
+            expected,
+        );
     }
     assert_invalid(&with(nowhere(), &[plain, login]), "no effect without security.protocol");
     assert_invalid(&with(nowhere().sasl(ada()), &[login]), "contradicts");
@@ -116,7 +137,8 @@ fn security_26_settings_of_the_aws_library_are_accepted() {
         ],
         [("sasl.mechanism", "OAUTHBEARER"), ("sasl.login.callback.handler.class", handler)],
     ] {
-        let config = ClientConfig::new("b-1.kafka.eu-west-1.amazonaws.com.invalid:9098").tls(trust());
+        let config =
+            ClientConfig::new("b-1.kafka.eu-west-1.amazonaws.com.invalid:9098").tls(trust());
         assert!(Admin::new(with(config.set("security.protocol", "SASL_SSL"), &settings)).is_ok());
     }
 }
@@ -129,7 +151,10 @@ fn security_32_misplaced_secrets_are_not_printed() {
         (&[("ssl.key.pem", key)], "librdkafka's name of `ssl.keystore.key`"),
         (&[("enable.ssl.certificate.verification", "false")], "librdkafka only"),
         (&[("ssl.keystore.location", key)], "is PEM and not a path"),
-        (&[("ssl.keystore.key", key), ("ssl.keystore.certificate.chain", key)], "PEM block 1 is damaged"),
+        (
+            &[("ssl.keystore.key", key), ("ssl.keystore.certificate.chain", key)],
+            "PEM block 1 is damaged",
+        ),
         (&[("ssl.truststore.password", MARKER)], "no store password"),
         (&[(&MARKER.repeat(10), "")], "unknown setting `[hidden]`"),
     ] {

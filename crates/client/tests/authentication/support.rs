@@ -14,7 +14,8 @@ use crate::MARKER;
 
 /// Shorter than the timeouts of all calls, and much longer than any test.
 pub(crate) const LIMIT: Duration = Duration::from_secs(50);
-pub(crate) static CA: LazyLock<CertificateAuthority> = LazyLock::new(|| CertificateAuthority::new().unwrap());
+pub(crate) static CA: LazyLock<CertificateAuthority> =
+    LazyLock::new(|| CertificateAuthority::new().unwrap());
 /// The log of all tests. Each line has the name of its thread.
 static LOG: Mutex<String> = Mutex::new(String::new());
 
@@ -95,8 +96,8 @@ impl TestBroker {
         log();
         let folder = tempfile::tempdir().unwrap();
         let identity = CA.issue("CN=broker", &["127.0.0.1"]).unwrap();
-        let listeners =
-            ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].map(|name| format!("{name}://127.0.0.1:0"));
+        let listeners = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+            .map(|name| format!("{name}://127.0.0.1:0"));
         let users = "PlainLoginModule required user_ada=MARKER;";
         let settings = [
             ("listeners", &*listeners.join(",")),

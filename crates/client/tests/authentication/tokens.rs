@@ -39,8 +39,12 @@ fn file_with(content: impl AsRef<[u8]>) -> (NamedTempFile, String) {
     (file, path)
 }
 
-/// Starts an HTTPS endpoint that answers with these status codes, and then repeats the last. Returns settings for it, and its requests.
-async fn endpoint(broker: &TestBroker, statuses: &'static [u16]) -> (ClientConfig, Arc<Mutex<Vec<String>>>) {
+/// Starts an HTTPS endpoint that answers with these status codes, and then repeats the last.
+/// Returns settings for it, and its requests.
+async fn endpoint(
+    broker: &TestBroker,
+    statuses: &'static [u16],
+) -> (ClientConfig, Arc<Mutex<Vec<String>>>) {
     let requests = Arc::<Mutex<Vec<String>>>::default();
     let received = Arc::clone(&requests);
     let address = serve(move |socket| {
@@ -53,13 +57,15 @@ async fn endpoint(broker: &TestBroker, statuses: &'static [u16]) -> (ClientConfi
             let status = statuses[received.lock().unwrap().len().min(statuses.len() - 1)];
             received.lock().unwrap().push(String::from_utf8(request).unwrap());
             let token = BearerToken::unsecured("ada", HOUR).value;
-            let body = format!(r#"{{"access_token": "{}", "error": "not MARKER"}}"#, token.expose());
+            let body =
+                format!(r#"{{"access_token": "{}", "error": "not MARKER"}}"#, token.expose());
             stream.write_all(format!("HTTP/1.1 {status} Status\r\n\r\n{body}").as_bytes()).await?;
             stream.shutdown().await
         }
     });
     let jaas = format!(
-        "OAuthBearerLoginModule required clientId=app clientSecret=MARKER scope='a b' extension_pool=p ssl.truststore.certificates='{}';",
+        "OAuthBearerLoginModule required clientId=app clientSecret=MARKER scope='a b' \
+         extension_pool=p ssl.truststore.certificates='{}';",
         CA.certificate(),
     );
     (
@@ -75,7 +81,8 @@ async fn security_21_refused_token_has_its_status() {
     let broker = accepting_broker().await;
     let opaque = Sasl::oauthbearer(async || Ok(Token::new(MARKER, SystemTime::now() + HOUR)));
     for sasl in [opaque, Sasl::aws_msk_iam_in("eu-west-1", AwsCredentials::new("id", MARKER))] {
-        assert_refused(&broker.at("SASL_PLAINTEXT").sasl(sasl), "with the status `invalid_token`").await;
+        assert_refused(&broker.at("SASL_PLAINTEXT").sasl(sasl), "with the status `invalid_token`")
+            .await;
     }
 }
 
@@ -83,10 +90,18 @@ async fn security_21_refused_token_has_its_status() {
 async fn security_22_error_of_the_provider_reaches_the_caller() {
     let broker = accepting_broker().await;
     for (sasl, expected) in [
-        (Sasl::oauthbearer(async || Err("vault is sealed".into())), "cannot get a token: vault is sealed"),
-        (Sasl::oauthbearer(async || Ok(Token::new(MARKER, SystemTime::now() - HOUR))), "token expired"),
         (
-            Sasl::oauthbearer(async || Ok(Token::unsecured_for_tests("ada", HOUR).extension("1", "v"))),
+            Sasl::oauthbearer(async || Err("vault is sealed".into())),
+            "cannot get a token: vault is sealed",
+        ),
+        (
+            Sasl::oauthbearer(async || Ok(Token::new(MARKER, SystemTime::now() - HOUR))),
+            "token expired",
+        ),
+        (
+            Sasl::oauthbearer(async || {
+                Ok(Token::unsecured_for_tests("ada", HOUR).extension("1", "v"))
+            }),
             "only letters",
         ),
     ] {
@@ -120,18 +135,24 @@ async fn security_23_status_401_is_final_and_503_is_not() {
 async fn security_23_endpoint_does_not_use_the_brokers_truststore() {
     let broker = accepting_broker().await;
     let (config, requests) = endpoint(&broker, &[200]).await;
-    let config =
-        config.set("sasl.jaas.config", "OAuthBearerLoginModule required clientId=app clientSecret=MARKER;");
+    let config = config.set(
+        "sasl.jaas.config",
+        "OAuthBearerLoginModule required clientId=app clientSecret=MARKER;",
+    );
     let error = config.check().await.unwrap_err().to_string();
-    assert!(error.contains("no trusted CA") || error.contains("found no CA certificates"), "{error}");
+    assert!(
+        error.contains("no trusted CA") || error.contains("found no CA certificates"),
+        "{error}"
+    );
     assert!(requests.lock().unwrap().is_empty());
 }
 
 #[tokio::test]
 async fn security_23_token_file_is_read_again() {
     let (broker, (_file, path)) = (accepting_broker().await, file_with(MARKER));
-    let config =
-        by_settings(&broker).set(URL, &format!("file:{path}")).set("sasl.login.retry.backoff.max.ms", "1");
+    let config = by_settings(&broker)
+        .set(URL, &format!("file:{path}"))
+        .set("sasl.login.retry.backoff.max.ms", "1");
     let producer = Producer::builder(config).build().unwrap();
     assert_error(&send(&producer).await.unwrap_err(), ErrorKind::NotAuthenticated, "invalid_token");
     std::fs::write(&path, BearerToken::unsecured("ada", HOUR).value).unwrap();
@@ -170,8 +191,11 @@ async fn security_24_assertions_replace_the_client_secret() {
 
 #[tokio::test]
 async fn security_25_unsecured_token_needs_both_sides_to_agree() {
-    let jwks =
-        concat!("file:", env!("CARGO_MANIFEST_DIR"), "/../server-security/src/tests/openssl_jwks.json");
+    let jwks = concat!(
+        "file:",
+        env!("CARGO_MANIFEST_DIR"),
+        "/../server-security/src/tests/openssl_jwks.json"
+    );
     let settings = [
         MECHANISMS,
         ("sasl.oauthbearer.jwks.endpoint.url", jwks),
@@ -182,9 +206,15 @@ async fn security_25_unsecured_token_needs_both_sides_to_agree() {
     let sasl = Sasl::oauthbearer(async || Ok(Token::unsecured_for_tests("ada", HOUR)));
     accepting.at("SASL_PLAINTEXT").sasl(sasl.clone()).check().await.unwrap();
     assert_refused(&strict.at("SASL_PLAINTEXT").sasl(sasl), "invalid_token").await;
-    let of_java = by_settings(&accepting)
-        .set("sasl.jaas.config", "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=ada;");
-    assert_error(&of_java.check().await.unwrap_err(), ErrorKind::Config, "Token::unsecured_for_tests");
+    let of_java = by_settings(&accepting).set(
+        "sasl.jaas.config",
+        "OAuthBearerLoginModule required unsecuredLoginStringClaim_sub=ada;",
+    );
+    assert_error(
+        &of_java.check().await.unwrap_err(),
+        ErrorKind::Config,
+        "Token::unsecured_for_tests",
+    );
 }
 
 #[tokio::test]
@@ -197,7 +227,8 @@ async fn security_69_no_record_fails_while_the_token_provider_is_down() {
         }
         Ok(Token::unsecured_for_tests("ada", Duration::from_secs(3)))
     });
-    let config = broker.at("SASL_PLAINTEXT").sasl(sasl).set("sasl.login.retry.backoff.max.ms", "100");
+    let config =
+        broker.at("SASL_PLAINTEXT").sasl(sasl).set("sasl.login.retry.backoff.max.ms", "100");
     let producer = Producer::builder(config).build().unwrap();
     send_until_accepted(&producer).await;
 

@@ -43,7 +43,10 @@ async fn connections_65_tls_checks_the_advertised_name_of_a_mapped_broker() {
             .tls(trust())
             .set("milena.address.map", &format!("{advertised}={address}"))
     };
-    assert_eq!(send(&Producer::builder(mapped(ADVERTISED)).build().unwrap()).await.unwrap(), Some(0));
+    assert_eq!(
+        send(&Producer::builder(mapped(ADVERTISED)).build().unwrap()).await.unwrap(),
+        Some(0)
+    );
     assert_refused(&mapped("other.invalid:9093"), "other.invalid").await;
 }
 
@@ -94,7 +97,8 @@ async fn connections_65_failing_proxy_is_named_and_never_bypassed() {
             "{summary}"
         );
     }
-    let producer = Producer::builder(broker.at("PLAINTEXT").set("milena.socks5.proxy", "127.0.0.1:1"))
-        .set("max.block.ms", "500");
+    let producer =
+        Producer::builder(broker.at("PLAINTEXT").set("milena.socks5.proxy", "127.0.0.1:1"))
+            .set("max.block.ms", "500");
     assert_eq!(send(&producer.build().unwrap()).await.unwrap_err().kind(), ErrorKind::Unreachable);
 }

@@ -45,8 +45,11 @@ fn headers_are_collected_from_pairs() {
 
 #[test]
 fn headers_of_a_record_can_be_filtered() {
-    let consumed =
-        Headers::default().with(&[Header::new("secret", "1"), Header::null("a"), Header::new("b", "2")]);
+    let consumed = Headers::default().with(&[
+        Header::new("secret", "1"),
+        Header::null("a"),
+        Header::new("b", "2"),
+    ]);
     let filtered: Headers = consumed.iter().filter(|header| header.key != "secret").collect();
     assert_eq!(filtered, Headers::default().with(&[Header::null("a"), Header::new("b", "2")]));
 }

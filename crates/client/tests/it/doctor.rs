@@ -1,4 +1,5 @@
-//! The doctor with broken and sound set-ups of embedded clusters. `interop doctor` has those of a real Kafka.
+//! The doctor with broken and sound set-ups of embedded clusters. `interop doctor` has those of a
+//! real Kafka.
 
 use std::time::{Duration, SystemTime};
 
@@ -18,15 +19,18 @@ use tokio::net::{TcpListener, TcpSocket};
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-/// The ends of the texts of two skipped checks. The user `client` lacks the first, and no client can try the second.
+/// The ends of the texts of two skipped checks. The user `client` lacks the first, and no client
+/// can try the second.
 const CLUSTER_RIGHT: &str = "the DescribeConfigs permission on the cluster";
 const INNER_LISTENER: &str = "between brokers";
 const AN_HOUR: Duration = Duration::from_hours(1);
 
 /// No broker or replica is dropped because the machine is busy.
 fn builder(brokers: i32) -> EmbeddedClusterBuilder {
-    let builder =
-        EmbeddedCluster::builder().brokers(brokers).memory().session_timeout(Duration::from_secs(30));
+    let builder = EmbeddedCluster::builder()
+        .brokers(brokers)
+        .memory()
+        .session_timeout(Duration::from_secs(30));
     builder.configure(|config| config.replica_lag_time_max = AN_HOUR)
 }
 
@@ -58,7 +62,8 @@ async fn doctor_01_sound_clusters_have_no_finding_and_stay_unchanged() -> TestRe
     use StepKind::{Connection, Login, Metadata, Name, Tls, Versions};
 
     for (brokers, is_secured) in [(1, false), (3, false), (1, true), (3, true)] {
-        let cluster = if is_secured { builder(brokers).secured() } else { builder(brokers) }.start().await?;
+        let cluster =
+            if is_secured { builder(brokers).secured() } else { builder(brokers) }.start().await?;
         cluster.create_topic("t", 3, brokers as i16).await?;
         let report = patient(cluster.client_config())
             .topics(["t"])
@@ -76,7 +81,8 @@ async fn doctor_01_sound_clusters_have_no_finding_and_stay_unchanged() -> TestRe
             assert!(lacks_right || is_unknowable, "{skipped:?}");
         }
         let secured = [Name, Connection, Tls, Versions, Login, Metadata];
-        let expected = if is_secured { &secured[..] } else { &[Name, Connection, Versions, Metadata] };
+        let expected =
+            if is_secured { &secured[..] } else { &[Name, Connection, Versions, Metadata] };
         for endpoint in &report.endpoints {
             assert_eq!(Vec::from_iter(endpoint.steps.iter().map(|step| step.kind)), expected);
         }
@@ -103,7 +109,8 @@ async fn doctor_06_missing_topic_and_group_are_not_created() -> TestResult {
 async fn member(cluster: &EmbeddedCluster, settings: &[(&str, &str)]) -> TestResult<GroupConsumer> {
     cluster.create_topic("t", 1, 1).await?;
     Producer::builder(cluster.bootstrap()).build()?.send(Record::to("t").value("a")).await?.await?;
-    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder =
+        Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let mut member =
         settings.iter().fold(builder, |builder, (key, value)| builder.set(key, value)).build()?;
     member.subscribe(["t"])?;
@@ -120,10 +127,16 @@ async fn doctor_06_running_group_and_transaction_are_not_disturbed() -> TestResu
     transaction.send_with_delivery(Record::to("t").value("b")).await?.await?;
     let admin = Admin::new(cluster.bootstrap())?;
     let before = format!("{:?}", admin.describe_groups(["g"]).await?.one()?);
-    let doctor = patient(cluster.bootstrap()).topics(["t"]).groups(["g", "new"]).set("transactional.id", "x");
+    let doctor = patient(cluster.bootstrap())
+        .topics(["t"])
+        .groups(["g", "new"])
+        .set("transactional.id", "x");
     let report = doctor.run().await?;
     assert_findings(&report, &[]);
-    assert!(report.skipped.iter().all(|skipped| skipped.check.ends_with(INNER_LISTENER)), "{report:#?}");
+    assert!(
+        report.skipped.iter().all(|skipped| skipped.check.ends_with(INNER_LISTENER)),
+        "{report:#?}"
+    );
     assert_eq!(format!("{:?}", admin.describe_groups(["g"]).await?.one()?), before);
     assert_eq!(admin.list_groups().await?.one()?.len(), 1);
     transaction.commit().await?;
@@ -136,17 +149,26 @@ async fn doctor_08_settings_are_compared_with_the_members_of_the_group() -> Test
     let cluster = builder(1).start().await?;
     let _member = member(
         &cluster,
-        &[(STRATEGY, "range,sticky"), ("group.instance.id", "pod"), ("enable.auto.commit", "false")],
+        &[
+            (STRATEGY, "range,sticky"),
+            ("group.instance.id", "pod"),
+            ("enable.auto.commit", "false"),
+        ],
     )
     .await?;
     for (key, value, expected) in [
         (STRATEGY, "sticky", &[][..]),
         (STRATEGY, "roundrobin", &[(Code::GroupIncompatible, "its members use `range`")]),
         ("group.instance.id", "pod", &[(Code::InstanceIdInUse, "pod in group g")]),
-        ("session.timeout.ms", "3600000", &[(Code::SettingRefused, "group.max.session.timeout.ms")]),
+        (
+            "session.timeout.ms",
+            "3600000",
+            &[(Code::SettingRefused, "group.max.session.timeout.ms")],
+        ),
         ("auto.offset.reset", "none", &[(Code::NoValidOffset, "t-0: group g has committed none")]),
     ] {
-        let doctor = patient(cluster.bootstrap()).topics(["t"]).set("group.id", "g").set(key, value);
+        let doctor =
+            patient(cluster.bootstrap()).topics(["t"]).set("group.id", "g").set(key, value);
         assert_findings(&doctor.run().await?, expected);
     }
     Ok(())
@@ -158,7 +180,10 @@ async fn doctor_09_offsets_topic_that_needs_more_brokers_is_a_fault() -> TestRes
         broker(&[("listeners", "PLAINTEXT://127.0.0.1:0"), ("min.insync.replicas", "2")]).await?;
     let report = patient(broker.address().to_string()).groups(["g"]).run().await?;
     let expected = [
-        (Code::InternalTopicUnusable, "offsets.topic.replication.factor=2, but the cluster has 1 broker"),
+        (
+            Code::InternalTopicUnusable,
+            "offsets.topic.replication.factor=2, but the cluster has 1 broker",
+        ),
         (Code::InternalTopicUnusable, "__transaction_state"),
     ];
     assert_findings(&report, &expected);
@@ -170,11 +195,15 @@ async fn doctor_09_offsets_topic_that_needs_more_brokers_is_a_fault() -> TestRes
 async fn doctor_10_old_transaction_is_a_fault_for_read_committed() -> TestResult {
     let cluster = builder(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
-    let mut producer = Producer::builder(cluster.bootstrap()).transactional("stuck").build().await?;
+    let mut producer =
+        Producer::builder(cluster.bootstrap()).transactional("stuck").build().await?;
     let transaction = producer.begin().await?;
     transaction.send_with_delivery(Record::to("t").value("a")).await?.await?;
     let age = InterceptAction::change::<DescribeTransactionsRequest>(|response| {
-        response.transaction_states.iter_mut().for_each(|state| state.transaction_start_time_ms -= 300_000);
+        response
+            .transaction_states
+            .iter_mut()
+            .for_each(|state| state.transaction_start_time_ms -= 300_000);
     });
     let _fault = cluster.intercept(Intercept::on(ApiKey::DescribeTransactions), age)?;
     for (level, has_fault) in [("read_uncommitted", false), ("read_committed", true)] {
@@ -192,11 +221,17 @@ async fn doctor_10_old_transaction_is_a_fault_for_read_committed() -> TestResult
 async fn doctor_08_transactional_producer_needs_the_permissions_to_write() -> TestResult {
     let cluster = builder(1).secured().start().await?;
     cluster.create_topic("t", 1, 1).await?;
-    let resources = [ResourcePattern::topic("t"), ResourcePattern::new(ResourceType::TransactionalId, "x")];
-    let acls = resources.map(|resource| AclBinding::deny("User:client", AclOperation::Write, resource));
+    let resources =
+        [ResourcePattern::topic("t"), ResourcePattern::new(ResourceType::TransactionalId, "x")];
+    let acls =
+        resources.map(|resource| AclBinding::deny("User:client", AclOperation::Write, resource));
     Admin::new(cluster.admin_config())?.create_acls(acls).await?.all()?;
-    let report = patient(cluster.client_config()).topics(["t"]).set("transactional.id", "x").run().await?;
-    assert_findings(&report, &[(Code::MissingPermission, "Write on topic t, Write on transactional id x")]);
+    let report =
+        patient(cluster.client_config()).topics(["t"]).set("transactional.id", "x").run().await?;
+    assert_findings(
+        &report,
+        &[(Code::MissingPermission, "Write on topic t, Write on transactional id x")],
+    );
     assert!(report.has_fault());
     Ok(())
 }
@@ -207,10 +242,16 @@ async fn doctor_02_bootstrap_host_whose_packets_vanish() -> TestResult {
     let (cluster, dead) = (builder(1).start().await?, builder(1).start().await?);
     let _fault = dead.black_hole(1)?;
     let report = Doctor::new(format!("{},{}", dead.bootstrap(), cluster.bootstrap())).run().await?;
-    let code = if cfg!(target_os = "linux") { Code::HostUnresponsive } else { Code::BrokerUnresponsive };
+    let code =
+        if cfg!(target_os = "linux") { Code::HostUnresponsive } else { Code::BrokerUnresponsive };
     assert_findings(&report, &[(code, &dead.bootstrap())]);
-    assert!(report.findings[0].remedy.contains("bootstrap.servers") || code == Code::BrokerUnresponsive);
-    assert_eq!(report.endpoints[0].failure.as_ref().map(|failure| failure.kind), Some(FailureKind::Timeout));
+    assert!(
+        report.findings[0].remedy.contains("bootstrap.servers") || code == Code::BrokerUnresponsive
+    );
+    assert_eq!(
+        report.endpoints[0].failure.as_ref().map(|failure| failure.kind),
+        Some(FailureKind::Timeout)
+    );
     assert_eq!(report.cluster_id, Some(cluster.cluster_id()));
     Ok(())
 }
@@ -234,13 +275,16 @@ async fn doctor_02_advertised_address_is_closed_or_another_cluster() -> TestResu
     }
     for (address, code) in cases {
         let advertised = format!("PLAINTEXT://{address}");
-        let (broker, _dir) =
-            broker(&[("listeners", "PLAINTEXT://127.0.0.1:0"), ("advertised.listeners", &advertised)])
-                .await?;
+        let (broker, _dir) = broker(&[
+            ("listeners", "PLAINTEXT://127.0.0.1:0"),
+            ("advertised.listeners", &advertised),
+        ])
+        .await?;
         let report = patient(broker.address().to_string()).run().await?;
         assert_findings(&report, &[(code, &format!("an advertised address: {address}"))]);
         assert!(report.findings[0].remedy.contains("advertised.listeners"));
-        let has_map = report.findings[0].remedy.contains(&format!("milena.address.map={address}=HOST:PORT"));
+        let has_map =
+            report.findings[0].remedy.contains(&format!("milena.address.map={address}=HOST:PORT"));
         assert_eq!(has_map, code == Code::ConnectionRefused);
     }
     Ok(())
@@ -261,7 +305,10 @@ async fn doctor_02_brokers_have_swapped_their_addresses() -> TestResult {
         response.brokers.iter_mut().for_each(|broker| broker.node_id = 3 - broker.node_id);
     });
     let _fault = cluster.intercept(Intercept::on(ApiKey::Metadata), swap)?;
-    assert_findings(&patient(cluster.bootstrap()).run().await?, &[(Code::WrongBroker, "it is not broker 2")]);
+    assert_findings(
+        &patient(cluster.bootstrap()).run().await?,
+        &[(Code::WrongBroker, "it is not broker 2")],
+    );
     Ok(())
 }
 
@@ -288,10 +335,12 @@ async fn doctor_02_stopped_broker_takes_leaders_and_replicas() -> TestResult {
     let survivor = bootstrap.split(',').next().ok_or("no address")?;
     cluster.stop(2).await?;
     let has_noticed = |cluster: &EmbeddedCluster| {
-        cluster.isr("strict", 0) == [1] && (0..2).any(|index| cluster.leader("single", index).is_none())
+        cluster.isr("strict", 0) == [1]
+            && (0..2).any(|index| cluster.leader("single", index).is_none())
     };
     cluster.wait("the end of broker 2", has_noticed).await?;
-    // The controller knows it before the broker does. Each broker has a new topic only after all earlier changes.
+    // The controller knows it before the broker does. Each broker has a new topic only after all
+    // earlier changes.
     cluster.create_topic("later", 1, 1).await?;
     let expected = [
         (Code::NoLeader, "1 partition without a leader: single-"),
@@ -339,18 +388,26 @@ async fn doctor_04_missing_rights_are_findings_or_skip_a_check() -> TestResult {
         deny(AclOperation::DescribeConfigs, ResourcePattern::topic("t")),
     ];
     Admin::new(cluster.admin_config())?.create_acls(acls).await?.all()?;
-    let report = patient(cluster.client_config()).topics(["t"]).groups(["g", "allowed"]).run().await?;
-    assert_findings(&report, &[(Code::MissingPermission, "2 rights: Read on topic t, Read on group g")]);
+    let report =
+        patient(cluster.client_config()).topics(["t"]).groups(["g", "allowed"]).run().await?;
+    assert_findings(
+        &report,
+        &[(Code::MissingPermission, "2 rights: Read on topic t, Read on group g")],
+    );
     let [skipped, of_groups @ ..] = &report.skipped[..] else { panic!("{report:#?}") };
     assert!(of_groups.iter().all(|skipped| skipped.reason.ends_with(CLUSTER_RIGHT)), "{report:#?}");
-    assert!(skipped.check == "min.insync.replicas of t" && skipped.reason.contains("DescribeConfigs"));
+    assert!(
+        skipped.check == "min.insync.replicas of t" && skipped.reason.contains("DescribeConfigs")
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn doctor_02_certificates_that_end_soon_are_advice() -> TestResult {
     let (ca, now, day) = (CertificateAuthority::new()?, SystemTime::now(), 24 * AN_HOUR);
-    let ending = |name, days| ca.issue_for(name, &["127.0.0.1"], now - 300 * day..now + days * day + AN_HOUR);
+    let ending = |name, days| {
+        ca.issue_for(name, &["127.0.0.1"], now - 300 * day..now + days * day + AN_HOUR)
+    };
     let (server, client) = (ending("CN=broker", 9_u32)?, ending("CN=ada", 5)?);
     let (broker, _dir) = broker(&[
         ("listeners", "SSL://127.0.0.1:0"),
@@ -358,8 +415,9 @@ async fn doctor_02_certificates_that_end_soon_are_advice() -> TestResult {
         ("ssl.keystore.key", server.key.expose()),
     ])
     .await?;
-    let tls =
-        Tls::new().ca_pem(ca.certificate()).identity_pem(client.certificate, client.key.expose().as_str());
+    let tls = Tls::new()
+        .ca_pem(ca.certificate())
+        .identity_pem(client.certificate, client.key.expose().as_str());
     let report = patient(ClientConfig::new(broker.address().to_string()).tls(tls)).run().await?;
     let text = format!(
         "CN=ada of this client: it expires in 5 days; CN=broker of {}: it expires in 9 days",

@@ -5,7 +5,9 @@ use std::time::Duration;
 use milena::admin::{NewTopic, ScramAlteration, ScramMechanism};
 use milena::consumer::StartAt;
 use milena::security::{Sasl, Tls};
-use milena::{Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition};
+use milena::{
+    Admin, ClientConfig, Consumer, ErrorCode, ErrorKind, Producer, Record, TopicPartition,
+};
 use milena_broker::protocol::ApiKey;
 use milena_broker::security::CertificateAuthority;
 use milena_broker::{Broker, BrokerConfig, EmbeddedCluster, Intercept, InterceptAction};
@@ -39,13 +41,21 @@ async fn security_68_running_client_logs_in_with_a_replaced_password() -> TestRe
     let cluster = one_broker().await?;
     let admin = Admin::new(cluster.admin_config())?;
     admin
-        .alter_user_scram_credentials([ScramAlteration::upsert("ada", ScramMechanism::Sha512, "new")])
+        .alter_user_scram_credentials([ScramAlteration::upsert(
+            "ada",
+            ScramMechanism::Sha512,
+            "new",
+        )])
         .await?
         .all()?;
     for sasl in [Sasl::scram_sha_512("ada", "old"), Sasl::plain("ada", "old")] {
         let tls = Tls::new().ca_pem(cluster.ca_pem().ok_or("no CA")?);
-        let client = Admin::new(ClientConfig::new(cluster.bootstrap()).tls(tls).sasl(sasl.clone()))?;
-        assert_eq!(client.describe_cluster().await.unwrap_err().kind(), ErrorKind::NotAuthenticated);
+        let client =
+            Admin::new(ClientConfig::new(cluster.bootstrap()).tls(tls).sasl(sasl.clone()))?;
+        assert_eq!(
+            client.describe_cluster().await.unwrap_err().kind(),
+            ErrorKind::NotAuthenticated
+        );
         sasl.set_credentials("ada", "new")?;
         assert_eq!(sasl.set_credentials("ada", "").unwrap_err().kind(), ErrorKind::Config);
         // A login that had started before the change can still fail.
@@ -90,12 +100,17 @@ async fn security_32_debug_output_of_a_cluster_has_no_secret() -> TestResult {
     let cluster = one_broker().await?;
     let mut config = BrokerConfig::new("unused");
     config.set("ssl.key.password", "MARKER")?;
-    config.set("listener.name.a.plain.sasl.jaas.config", "PlainLoginModule required user_a=MARKER;")?;
+    config.set(
+        "listener.name.a.plain.sasl.jaas.config",
+        "PlainLoginModule required user_a=MARKER;",
+    )?;
     let (admin, change) =
         (cluster.admin_config(), ScramAlteration::upsert("a", ScramMechanism::Sha256, "MARKER"));
     let output = format!("{cluster:?}{config:?}{admin:?}{change:?}");
-    let password =
-        admin.get("sasl.jaas.config").and_then(|jaas| jaas.split('"').nth(3)).ok_or("no password")?;
+    let password = admin
+        .get("sasl.jaas.config")
+        .and_then(|jaas| jaas.split('"').nth(3))
+        .ok_or("no password")?;
     for secret in [password, "MARKER", "PRIVATE KEY", "stored_key="] {
         // Files in memory could print as numbers.
         let as_numbers = format!("{:?}", secret.as_bytes());
@@ -111,7 +126,8 @@ async fn security_32_debug_output_of_a_cluster_has_no_secret() -> TestResult {
 #[tokio::test(flavor = "multi_thread")]
 async fn security_35_faults_work_over_tls() -> TestResult {
     const LONG: Duration = Duration::from_mins(10);
-    let cluster = EmbeddedCluster::builder().brokers(2).secured().session_timeout(LONG).start().await?;
+    let cluster =
+        EmbeddedCluster::builder().brokers(2).secured().session_timeout(LONG).start().await?;
     cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await?;
     let producer = Producer::builder(cluster.client_config()).build()?;
     let value = |number: u8| vec![number; 300_000];
@@ -164,7 +180,8 @@ async fn security_35_faults_work_over_tls() -> TestResult {
     Ok(())
 }
 
-/// Connects to a new broker whose authorizer denies everything. Returns the error, which names the principal.
+/// Connects to a new broker whose authorizer denies everything. Returns the error, which names the
+/// principal.
 async fn denial(
     protocol: &str,
     settings: &[(&str, &str)],
@@ -214,7 +231,9 @@ async fn security_41_certificate_gives_the_principal() -> TestResult {
         )
         .await?;
         match principal {
-            Some(principal) => assert!(error.to_string().contains(principal), "{principal}: {error}"),
+            Some(principal) => {
+                assert!(error.to_string().contains(principal), "{principal}: {error}")
+            }
             None => assert_eq!(error.code(), None, "no request is answered: {error}"),
         }
     }
@@ -224,20 +243,29 @@ async fn security_41_certificate_gives_the_principal() -> TestResult {
 #[tokio::test]
 async fn security_41_certificate_of_another_ca_is_refused() -> TestResult {
     let other = CertificateAuthority::new()?;
-    let settings = [("ssl.client.auth", "required"), ("ssl.truststore.certificates", other.certificate())];
-    assert_eq!(denial("SSL", &settings, Some("CN=admin")).await?.kind(), ErrorKind::NotAuthenticated);
+    let settings =
+        [("ssl.client.auth", "required"), ("ssl.truststore.certificates", other.certificate())];
+    assert_eq!(
+        denial("SSL", &settings, Some("CN=admin")).await?.kind(),
+        ErrorKind::NotAuthenticated
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn security_34_client_auth_needs_a_prefix_for_sasl_ssl() -> TestResult {
     let prefixed = "listener.name.sasl_ssl.ssl.client.auth";
-    for (name, subject, is_accepted) in
-        [("ssl.client.auth", None, true), (prefixed, None, false), (prefixed, Some("CN=other"), true)]
-    {
+    for (name, subject, is_accepted) in [
+        ("ssl.client.auth", None, true),
+        (prefixed, None, false),
+        (prefixed, Some("CN=other"), true),
+    ] {
         let settings = [
             ("sasl.enabled.mechanisms", "PLAIN"),
-            ("listener.name.sasl_ssl.plain.sasl.jaas.config", "PlainLoginModule required user_ada=right;"),
+            (
+                "listener.name.sasl_ssl.plain.sasl.jaas.config",
+                "PlainLoginModule required user_ada=right;",
+            ),
             (name, "required"),
         ];
         let error = denial("SASL_SSL", &settings, subject).await?;

@@ -1,16 +1,18 @@
-//! The futures of the public API can be passed to `tokio::spawn`, with the arguments that a program has at hand.
+//! The futures of the public API can be passed to `tokio::spawn`, with the arguments that a program
+//! has at hand.
 //!
-//! The compiler is the test, so no function here is ever called. A future that is `Send` for an array can still fail for an iterator with a
-//! closure, with "implementation of `FnOnce` is not general enough". So each method that takes an iterator also gets such an argument.
+//! The compiler is the test, so no function here is ever called. A future that is `Send` for an
+//! array can still fail for an iterator with a closure, with "implementation of `FnOnce` is not
+//! general enough". So each method that takes an iterator also gets such an argument.
 #![allow(dead_code, unused_must_use, reason = "the functions only have to compile")]
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use milena::admin::{
-    AclBinding, AclFilter, ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate, NewPartitions,
-    NewTopic, OffsetSpec, QuotaAlteration, RaftVoterEndpoint, ResetTarget, ScramAlteration, ScramMechanism,
-    TopicPartitionReplica, TransactionFilter,
+    AclBinding, AclFilter, ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate,
+    NewPartitions, NewTopic, OffsetSpec, QuotaAlteration, RaftVoterEndpoint, ResetTarget,
+    ScramAlteration, ScramMechanism, TopicPartitionReplica, TransactionFilter,
 };
 use milena::consumer::{GroupControl, GroupMembershipOperation, OffsetAndMetadata, StartAt};
 use milena::doctor::Doctor;
@@ -18,8 +20,8 @@ use milena::metadata::{MetadataWatch, Uuid};
 use milena::producer::{Serializer, TransactSession, TypedProducer};
 use milena::record::{Header, RecordBuf};
 use milena::{
-    Admin, ClientConfig, Consumer, ConsumerRecord, GroupConsumer, Producer, Record, Result, ShareConsumer,
-    TopicPartition, TransactionalProducer,
+    Admin, ClientConfig, Consumer, ConsumerRecord, GroupConsumer, Producer, Record, Result,
+    ShareConsumer, TopicPartition, TransactionalProducer,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,8 +34,13 @@ fn producer(producer: Producer, topic: String, lines: Vec<String>) {
     spawn(async move {
         for line in lines.iter().filter(|line| !line.is_empty()) {
             let headers = [Header::new("line", line)];
-            producer.send(Record::to(&topic).key(line).value(line).headers(&headers)).await?.await?;
-            producer.send_and_wait(Record::to(&topic).key(line).value(line).headers(&headers)).await?;
+            producer
+                .send(Record::to(&topic).key(line).value(line).headers(&headers))
+                .await?
+                .await?;
+            producer
+                .send_and_wait(Record::to(&topic).key(line).value(line).headers(&headers))
+                .await?;
         }
         producer.partitions_for(&topic).await?;
         producer.flush().await?;
@@ -43,7 +50,11 @@ fn producer(producer: Producer, topic: String, lines: Vec<String>) {
 
 fn send_all_as_documented(producer: Producer, lines: Vec<String>) {
     spawn(async move {
-        producer.send_all(lines.iter().map(|line| Record::to("lines").value(line))).await?.all().await
+        producer
+            .send_all(lines.iter().map(|line| Record::to("lines").value(line)))
+            .await?
+            .all()
+            .await
     });
 }
 
@@ -67,22 +78,28 @@ fn send_all(
             )
             .await?;
 
-        let lines = files
-            .iter()
-            .flat_map(|(name, text)| text.lines().map(move |line| Record::to("lines").key(name).value(line)));
+        let lines = files.iter().flat_map(|(name, text)| {
+            text.lines().map(move |line| Record::to("lines").key(name).value(line))
+        });
         let mut deliveries = producer.send_all(lines).await?;
         deliveries.next().await;
         deliveries.all().await
     });
 }
 
-fn typed_producer<S: Serializer<str> + 'static>(producer: TypedProducer<S, S>, serializer: S, line: String) {
+fn typed_producer<S: Serializer<str> + 'static>(
+    producer: TypedProducer<S, S>,
+    serializer: S,
+    line: String,
+) {
     spawn(async move {
         producer.send(Record::to("lines"), line.as_str()).await?.await?;
         producer.send_and_wait(Record::to("lines"), line.as_str()).await?;
         producer.send_with_key(Record::to("lines"), "key", line.as_str()).await?;
         producer.send_tombstone(Record::to("lines"), line.as_str()).await?;
-        serializer.serialize_record(Record::to("lines"), milena::record::Part::Value, &line).await?;
+        serializer
+            .serialize_record(Record::to("lines"), milena::record::Part::Value, &line)
+            .await?;
         Ok(())
     });
 }
@@ -124,16 +141,22 @@ macro_rules! look_up_offsets {
     ($consumer:ident, $topics:ident) => {
         let infos = $consumer.partitions_for(&$topics[0]).await?;
         let partitions = infos.iter().map(|info| TopicPartition::new(&info.topic, info.partition));
-        let ends = $consumer.offsets_for(partitions.map(|partition| (partition, StartAt::End))).await?;
+        let ends =
+            $consumer.offsets_for(partitions.map(|partition| (partition, StartAt::End))).await?;
 
         $consumer.offsets_for([(TopicPartition::new("orders", 0), StartAt::End)]).await?;
-        $consumer.offsets_for(ends.keys().cloned().map(|partition| (partition, StartAt::Beginning))).await?;
+        $consumer
+            .offsets_for(ends.keys().cloned().map(|partition| (partition, StartAt::Beginning)))
+            .await?;
         let names = $topics.iter().map(|topic| topic.trim()).filter(|topic| !topic.is_empty());
-        $consumer.offsets_for(names.map(|topic| (TopicPartition::new(topic, 0), StartAt::End))).await?;
+        $consumer
+            .offsets_for(names.map(|topic| (TopicPartition::new(topic, 0), StartAt::End)))
+            .await?;
 
         $consumer.offsets_for_times(ends).await?;
-        let times =
-            $topics.iter().flat_map(|topic| (0..3).map(move |id| (TopicPartition::new(topic, id), 0)));
+        let times = $topics
+            .iter()
+            .flat_map(|topic| (0..3).map(move |id| (TopicPartition::new(topic, id), 0)));
         $consumer.offsets_for_times(times).await?;
     };
 }
@@ -141,7 +164,8 @@ macro_rules! look_up_offsets {
 fn consumer(mut consumer: Consumer, producer: Producer, topics: Vec<String>) {
     spawn(async move {
         look_up_offsets!(consumer, topics);
-        consumer.assign(topics.iter().map(|topic| (TopicPartition::new(topic, 0), StartAt::End)))?;
+        consumer
+            .assign(topics.iter().map(|topic| (TopicPartition::new(topic, 0), StartAt::End)))?;
         while let Some(records) = consumer.poll().await? {
             for record in &records {
                 producer.send(Record::from(&record?)).await?;
@@ -181,25 +205,33 @@ fn group_control(
         control.commit().await?;
         control.commit_record(&records[0]).await?;
 
-        let partition_of = |record: &ConsumerRecord| TopicPartition::new(&record.topic, record.partition);
+        let partition_of =
+            |record: &ConsumerRecord| TopicPartition::new(&record.topic, record.partition);
         control
             .commit_offsets(records.iter().map(|record| (partition_of(record), record.offset + 1)))
             .await?;
         control
             .commit_offsets(
-                offsets
-                    .iter()
-                    .map(|(partition, offset)| (partition.clone(), OffsetAndMetadata::from(*offset))),
+                offsets.iter().map(|(partition, offset)| {
+                    (partition.clone(), OffsetAndMetadata::from(*offset))
+                }),
             )
             .await?;
         control.commit_offsets(offsets.clone()).await?;
 
         control.committed(control.assignment()).await?;
         control
-            .committed(records.iter().map(|record| &record.topic).map(|topic| TopicPartition::new(topic, 0)))
+            .committed(
+                records
+                    .iter()
+                    .map(|record| &record.topic)
+                    .map(|topic| TopicPartition::new(topic, 0)),
+            )
             .await?;
         control
-            .committed_with_metadata(offsets.keys().filter(|partition| partition.partition > 0).cloned())
+            .committed_with_metadata(
+                offsets.keys().filter(|partition| partition.partition > 0).cloned(),
+            )
             .await?;
         Ok(())
     });
@@ -241,17 +273,25 @@ fn share_consumer(mut consumer: ShareConsumer, producer: Producer) {
 fn checks_and_metadata(cluster: ClientConfig, metadata: MetadataWatch, names: Vec<String>) {
     spawn(async move {
         cluster.check().await?;
-        Doctor::new(&cluster).topics(names.iter().map(|name| name.trim())).groups(&names).run().await?;
+        Doctor::new(&cluster)
+            .topics(names.iter().map(|name| name.trim()))
+            .groups(&names)
+            .run()
+            .await?;
         metadata.changed(metadata.view().version).await;
         milena::dependency(async {
-            names.iter().map(|name| name.trim()).try_for_each(|name| std::fs::remove_file(name.trim()))
+            names
+                .iter()
+                .map(|name| name.trim())
+                .try_for_each(|name| std::fs::remove_file(name.trim()))
         })
         .await;
         Err(metadata.authentication_failed().await)
     });
 }
 
-/// Every call of the admin client returns an `AdminRequest`, whose future is boxed. So only the calls that take an iterator are listed.
+/// Every call of the admin client returns an `AdminRequest`, whose future is boxed. So only the
+/// calls that take an iterator are listed.
 fn admin_calls_with_names(admin: Admin, names: Vec<String>) {
     spawn(async move {
         let trimmed = || names.iter().map(|name| name.trim());
@@ -295,18 +335,27 @@ fn admin_calls_with_names(admin: Admin, names: Vec<String>) {
     });
 }
 
-fn admin_calls_with_partitions(admin: Admin, group: String, topics: Vec<String>, target: ResetTarget) {
+fn admin_calls_with_partitions(
+    admin: Admin,
+    group: String,
+    topics: Vec<String>,
+    target: ResetTarget,
+) {
     spawn(async move {
         let partitions = || topics.iter().map(|topic| TopicPartition::new(topic, 0));
         let offsets = || partitions().map(|partition| (partition, 0));
         admin.list_offsets(partitions().map(|partition| (partition, OffsetSpec::Latest))).await?;
         admin
-            .list_offsets_with_timestamps(partitions().map(|partition| (partition, OffsetSpec::Latest)))
+            .list_offsets_with_timestamps(
+                partitions().map(|partition| (partition, OffsetSpec::Latest)),
+            )
             .await?;
         admin.delete_records(offsets()).await?;
         admin.describe_producers(partitions()).await?;
         admin.elect_leaders(ElectionType::Preferred, partitions()).await?;
-        admin.alter_partition_reassignments(partitions().map(|partition| (partition, None))).await?;
+        admin
+            .alter_partition_reassignments(partitions().map(|partition| (partition, None)))
+            .await?;
 
         admin.alter_group_offsets(&group, offsets()).await?;
         admin.alter_share_group_offsets(&group, offsets()).await?;
@@ -336,7 +385,9 @@ fn admin_calls_with_other_items(admin: Admin, items: AdminItems) {
         admin.describe_log_dirs(1..=3).await?;
         admin.describe_replica_log_dirs(items.replicas.iter().cloned()).await?;
         admin
-            .alter_replica_log_dirs(items.replicas.iter().map(|replica| (replica.clone(), "logs".to_owned())))
+            .alter_replica_log_dirs(
+                items.replicas.iter().map(|replica| (replica.clone(), "logs".to_owned())),
+            )
             .await?;
         admin.describe_topics_by_id(items.topic_ids.values().copied()).await?;
         admin.delete_topics_by_id(items.topic_ids.values().copied()).await?;

@@ -1,4 +1,5 @@
-//! All calls work on any executor. These tests use [`milena::blocking::wait`], on a thread without a runtime.
+//! All calls work on any executor. These tests use [`milena::blocking::wait`], on a thread without
+//! a runtime.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -65,7 +66,8 @@ fn blocking_member_continues_at_the_committed_offset() -> TestResult {
     let producer = blocking::Producer::builder(broker.bootstrap()).build()?;
     for value in ["first", "second"] {
         producer.send(Record::to("orders").partition(0).value(value))?.wait()?;
-        let builder = blocking::Consumer::builder(broker.bootstrap()).group("billing").auto_commit(false);
+        let builder =
+            blocking::Consumer::builder(broker.bootstrap()).group("billing").auto_commit(false);
         let mut member = builder.set("auto.offset.reset", "earliest").build()?;
         member.subscribe(["orders"])?;
         let records = member.poll()?.ok_or("closed")?;
@@ -97,8 +99,12 @@ fn blocking_clients_forward_consumed_records() -> TestResult {
     let added = [Header::new("attempt", "2")];
     producer.send(first.as_record().topic("orders-retry").headers(&added))?.wait()?;
     let second = read("orders-retry")?;
-    assert_eq!((&second.key, &second.value, second.timestamp), (&first.key, &first.value, Some(1_000)));
-    let keys: Vec<_> = second.headers.iter().map(|h| h.key.to_string_lossy().into_owned()).collect();
+    assert_eq!(
+        (&second.key, &second.value, second.timestamp),
+        (&first.key, &first.value, Some(1_000))
+    );
+    let keys: Vec<_> =
+        second.headers.iter().map(|h| h.key.to_string_lossy().into_owned()).collect();
     assert_eq!(keys, ["trace", "deleted-by", "attempt"]);
     producer.close(LIMIT)?;
     runtime.block_on(broker.shutdown())?;
@@ -145,7 +151,10 @@ fn interceptor_and_partitioner_see_every_record() -> TestResult {
     let builder = Producer::builder(broker.bootstrap()).partitioner(LastPartition);
     let producer = builder.interceptor(audit.clone()).build()?;
     let values = ["a", "bb", "ccc"];
-    wait(wait(producer.send_all(values.iter().map(|value| Record::to("t").key("k").value(value))))?.all())?;
+    wait(
+        wait(producer.send_all(values.iter().map(|value| Record::to("t").key("k").value(value))))?
+            .all(),
+    )?;
     wait(producer.close(LIMIT))?;
     assert_eq!(*audit.0.lock().expect("no panic"), [(2, Some(0)), (2, Some(1)), (2, Some(2))]);
 
@@ -210,18 +219,26 @@ fn with_four_partitions(test: impl FnOnce(&str) -> TestResult) -> TestResult {
     let dir = tempfile::tempdir()?;
     let runtime = tokio::runtime::Runtime::new()?;
     let broker = runtime.block_on(Broker::start(BrokerConfig::new(dir.path())))?;
-    wait(Admin::new(broker.bootstrap())?.create_topic(NewTopic::new("t").partitions(4)).timeout(LIMIT))?;
+    wait(
+        Admin::new(broker.bootstrap())?
+            .create_topic(NewTopic::new("t").partitions(4))
+            .timeout(LIMIT),
+    )?;
     test(&broker.bootstrap())
 }
 
 #[test]
 fn accumulator_80_partitioner_is_asked_once_for_a_record() -> TestResult {
     with_four_partitions(|address| {
-        let producer = Producer::builder(address).partitioner(Counting(Arc::default(), 4)).build()?;
+        let producer =
+            Producer::builder(address).partitioner(Counting(Arc::default(), 4)).build()?;
         for number in 0..12 {
             let record = Record::to("t").value("v");
-            let delivery =
-                if number % 3 == 2 { producer.try_send(record) } else { wait(producer.send(record)) };
+            let delivery = if number % 3 == 2 {
+                producer.try_send(record)
+            } else {
+                wait(producer.send(record))
+            };
             assert_eq!(wait(delivery?)?.partition, number % 4);
         }
         Ok(())
@@ -231,12 +248,17 @@ fn accumulator_80_partitioner_is_asked_once_for_a_record() -> TestResult {
 #[test]
 fn accumulator_80_partition_out_of_range_is_an_error() -> TestResult {
     with_four_partitions(|address| {
-        let producer = Producer::builder(address).partitioner(Counting(Arc::default(), -1)).build()?;
+        let producer =
+            Producer::builder(address).partitioner(Counting(Arc::default(), -1)).build()?;
         let record = Record::to("t").value("v");
         let blocking = blocking::Producer::from(producer.clone()).send(record).map(drop);
         for result in [blocking, producer.try_send(record).map(drop)] {
             let error = result.expect_err("the topic has four partitions");
-            assert_eq!((error.kind(), error.partition()), (ErrorKind::UnknownPartition, Some(7)), "{error}");
+            assert_eq!(
+                (error.kind(), error.partition()),
+                (ErrorKind::UnknownPartition, Some(7)),
+                "{error}"
+            );
         }
         Ok(())
     })
@@ -248,7 +270,11 @@ fn accumulator_81_refused_send_all_keeps_its_deliveries() -> TestResult {
         let producer = Producer::builder(address).build()?;
         let records = [0, 1, 9, 2].map(|partition| Record::to("t").partition(partition).value("v"));
         let error = wait(producer.send_all(records)).expect_err("there is no partition 9");
-        assert_eq!((error.kind(), error.maybe_written()), (ErrorKind::UnknownPartition, true), "{error}");
+        assert_eq!(
+            (error.kind(), error.maybe_written()),
+            (ErrorKind::UnknownPartition, true),
+            "{error}"
+        );
         let queued = milena::producer::Deliveries::take_from(&error).ok_or("no deliveries")?;
         assert_eq!(queued.len(), 2);
         wait(queued.all())?;
@@ -262,21 +288,33 @@ fn deliveries_return_their_results_in_order() -> TestResult {
         let producer = Producer::builder(address).linger(LIMIT).build()?;
         let send = |partition| wait(producer.send(Record::to("t").partition(partition).value("v")));
         let (mut single, mut deliveries) = (send(3)?, milena::producer::Deliveries::new());
-        assert_eq!((single.partition(), single.attempts(), single.result().is_some()), (3, 0, false));
+        assert_eq!(
+            (single.partition(), single.attempts(), single.result().is_some()),
+            (3, 0, false)
+        );
         assert!(deliveries.is_empty());
         deliveries.extend([send(2)?, send(0)?, send(1)?]);
         assert!(deliveries.try_next().is_none() && !deliveries.is_empty(), "the records linger");
         assert_eq!(futures_core::Stream::size_hint(&deliveries), (3, Some(3)));
 
         blocking::Producer::from(producer.clone()).flush()?;
-        assert_eq!((single.result().ok_or("not flushed")??.offset, single.attempts()), (Some(0), 1));
-        let poll_next =
-            |cx: &mut Context<'_>| futures_core::Stream::poll_next(std::pin::Pin::new(&mut deliveries), cx);
-        let results = [wait(std::future::poll_fn(poll_next)), deliveries.try_next(), wait(deliveries.next())];
-        assert_eq!(results.map(|result| Some(result?.ok()?.partition)), [Some(2), Some(0), Some(1)]);
+        assert_eq!(
+            (single.result().ok_or("not flushed")??.offset, single.attempts()),
+            (Some(0), 1)
+        );
+        let poll_next = |cx: &mut Context<'_>| {
+            futures_core::Stream::poll_next(std::pin::Pin::new(&mut deliveries), cx)
+        };
+        let results =
+            [wait(std::future::poll_fn(poll_next)), deliveries.try_next(), wait(deliveries.next())];
+        assert_eq!(
+            results.map(|result| Some(result?.ok()?.partition)),
+            [Some(2), Some(0), Some(1)]
+        );
         assert!(wait(deliveries.next()).is_none());
 
-        deliveries.push(wait(producer.send(Record::to("__consumer_offsets").partition(0).value("v")))?);
+        deliveries
+            .push(wait(producer.send(Record::to("__consumer_offsets").partition(0).value("v")))?);
         deliveries.push(send(0)?);
         assert!(blocking::Producer::from(producer).close(LIMIT).is_err());
         assert!(wait(deliveries.all()).is_err(), "a later success does not hide the error");
@@ -293,13 +331,17 @@ fn blocking_member_commits_what_it_has_handled() -> TestResult {
         }
         producer.close(LIMIT)?;
         assert_eq!(blocking::Consumer::builder(address).build()?.partitions_for("t")?.len(), 4);
-        let builder = || blocking::Consumer::builder(address).group("g").set("auto.offset.reset", "earliest");
+        let builder =
+            || blocking::Consumer::builder(address).group("g").set("auto.offset.reset", "earliest");
         let (observer, partition) = (builder().build()?, TopicPartition::new("t", 0));
-        let committed = || wait(observer.control().committed([partition.clone()])).map(|all| all[&partition]);
+        let committed =
+            || wait(observer.control().committed([partition.clone()])).map(|all| all[&partition]);
 
         let mut member = builder().auto_commit(false).build()?;
         member.subscribe_pattern(milena::consumer::Pattern::new("t")?)?;
-        member.commit_record(&milena::ConsumerRecord::new("t", 0, -7)).expect_err("a negative offset");
+        member
+            .commit_record(&milena::ConsumerRecord::new("t", 0, -7))
+            .expect_err("a negative offset");
         let first = member.poll()?.ok_or("closed")?.iter().next().ok_or("no record")??;
         member.commit_record(&first)?;
         member.unsubscribe()?;

@@ -19,7 +19,8 @@ type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 const LIMIT: Duration = Duration::from_secs(60);
 const RECORDS: usize = 100;
 
-/// A broker, a producer that has sent [`RECORDS`] to `t`, and a member of the group `g` that has read and committed them.
+/// A broker, a producer that has sent [`RECORDS`] to `t`, and a member of the group `g` that has
+/// read and committed them.
 struct Service {
     cluster: EmbeddedCluster,
     producer: Producer,
@@ -40,7 +41,8 @@ impl Service {
             .group("g")
             .auto_commit(false)
             .set("group.protocol", protocol);
-        let mut member = member.set("auto.offset.reset", "earliest").set("max.poll.records", "7").build()?;
+        let mut member =
+            member.set("auto.offset.reset", "earliest").set("max.poll.records", "7").build()?;
         member.subscribe(["t"])?;
         let mut read = 0;
         while read < RECORDS {
@@ -54,8 +56,10 @@ impl Service {
 async fn cluster(brokers: i16, receiver: Option<TelemetryReceiver>) -> TestResult<EmbeddedCluster> {
     spans::collect();
     let builder = EmbeddedCluster::builder().brokers(brokers.into());
-    let cluster =
-        builder.configure(move |config| config.telemetry_receiver.clone_from(&receiver)).start().await?;
+    let cluster = builder
+        .configure(move |config| config.telemetry_receiver.clone_from(&receiver))
+        .start()
+        .await?;
     cluster.create_topic("t", 1, brokers).await?;
     Ok(cluster)
 }
@@ -81,19 +85,25 @@ async fn metrics_02_clients_and_broker_count_the_same() -> TestResult {
         assert_eq!([broker.get("BytesInPerSec"), member.get("bytes-consumed-total")], [size; 2]);
         assert!(broker.get("BytesOutPerSec") >= size && producer.get("byte-total") >= size);
         assert_eq!(broker.get_with("group-count", &[("protocol", protocol)]), Some(1.0));
-        assert_eq!(broker.get_with(&format!("{protocol}-group-count"), &[("state", "Stable")]), Some(1.0));
+        assert_eq!(
+            broker.get_with(&format!("{protocol}-group-count"), &[("state", "Stable")]),
+            Some(1.0)
+        );
         assert_positive(&broker, "Size connection-count RequestsPerSec LeaderCount");
         assert_positive(
             &producer,
-            "flush-time-ns-total metadata-wait-time-ns-total io-time-ns-total start-time-ms buffer-available-bytes",
+            "flush-time-ns-total metadata-wait-time-ns-total io-time-ns-total start-time-ms \
+             buffer-available-bytes",
         );
         assert_positive(
             &member,
-            "assigned-partitions rebalance-total rebalance-latency-total commit-total commit-sync-time-ns-total",
+            "assigned-partitions rebalance-total rebalance-latency-total commit-total \
+             commit-sync-time-ns-total",
         );
         assert_positive(
             &member,
-            "fetch-total fetch-size-max time-between-poll-max poll-idle-ratio-avg partition-assigned-latency-max",
+            "fetch-total fetch-size-max time-between-poll-max poll-idle-ratio-avg \
+             partition-assigned-latency-max",
         );
         assert_positive(
             &member,
@@ -121,10 +131,15 @@ async fn cancelled_poll_counts_as_ended() -> TestResult {
 #[tokio::test]
 async fn metrics_07_broker_counts_errors_by_api() -> TestResult {
     let cluster = cluster(1, None).await?;
-    Admin::new(cluster.bootstrap())?.delete_topics(["a", "b"]).await?.all().expect_err("no such topics");
+    Admin::new(cluster.bootstrap())?
+        .delete_topics(["a", "b"])
+        .await?
+        .all()
+        .expect_err("no such topics");
     let labels = [("request", "DeleteTopics"), ("error", "UNKNOWN_TOPIC_OR_PARTITION")];
     let metrics = cluster.metrics().await;
-    let requests = metrics.get_with("TotalTimeMs", &[labels[0], ("le", "+Inf")]).ok_or("no times")?;
+    let requests =
+        metrics.get_with("TotalTimeMs", &[labels[0], ("le", "+Inf")]).ok_or("no times")?;
     assert_eq!(metrics.get_with("ErrorsPerSec", &labels), Some(2.0 * requests));
     Ok(())
 }
@@ -133,12 +148,20 @@ async fn metrics_07_broker_counts_errors_by_api() -> TestResult {
 async fn metrics_07_stopped_broker_shows_in_the_partition_counts() -> TestResult {
     let cluster = cluster(2, None).await?;
     cluster.create_topic("single", 2, 1).await?;
-    let names =
-        ["ActiveControllerCount", "LeaderCount", "UnderReplicatedPartitions", "OfflinePartitionsCount"];
+    let names = [
+        "ActiveControllerCount",
+        "LeaderCount",
+        "UnderReplicatedPartitions",
+        "OfflinePartitionsCount",
+    ];
     let wait_for = async |expected: [f64; 4]| loop {
         let metrics = cluster.metrics().await;
         let sum = |name| {
-            metrics.iter().filter(|metric| metric.name == name).map(|metric| metric.value).sum::<f64>()
+            metrics
+                .iter()
+                .filter(|metric| metric.name == name)
+                .map(|metric| metric.value)
+                .sum::<f64>()
         };
         if names.map(sum) == expected {
             return;
@@ -153,7 +176,8 @@ async fn metrics_07_stopped_broker_shows_in_the_partition_counts() -> TestResult
 #[tokio::test]
 async fn admin_17_receiver_gets_the_metrics_with_the_group() -> TestResult {
     let (sender, mut pushes) = mpsc::unbounded_channel();
-    let cluster = cluster(1, Some(TelemetryReceiver::new(move |push| drop(sender.send(push))))).await?;
+    let cluster =
+        cluster(1, Some(TelemetryReceiver::new(move |push| drop(sender.send(push))))).await?;
     let subscription = ConfigAlteration::new(ConfigResource::ClientMetrics("all".into()))
         .set("metrics", "*")
         .set("interval.ms", "100")
@@ -164,7 +188,8 @@ async fn admin_17_receiver_gets_the_metrics_with_the_group() -> TestResult {
     let labels = [("group_id", "g"), ("group_member_id", &member_id), ("topic", "t")];
     let consumed = async {
         while let Some(Ok(metrics)) = pushes.recv().await.map(|push| push.metrics()) {
-            if metrics.get_with("org.apache.kafka.consumer.fetch.manager.records.consumed.total", &labels)
+            if metrics
+                .get_with("org.apache.kafka.consumer.fetch.manager.records.consumed.total", &labels)
                 == Some(RECORDS as f64)
             {
                 return true;

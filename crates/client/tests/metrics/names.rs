@@ -1,4 +1,5 @@
-//! Compares the names of the metrics with those of Java's clients, of the documentation, and of the dashboard.
+//! Compares the names of the metrics with those of Java's clients, of the documentation, and of the
+//! dashboard.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,8 @@ use milena_metrics::otlp::telemetry_name;
 
 use super::*;
 
-/// The metrics of Java that measure what this client does not have. docs/metrics.md has the reasons.
+/// The metrics of Java that measure what this client does not have. docs/metrics.md has the
+/// reasons.
 const WITHOUT_SUBJECT: [&str; 3] = ["commit-id", "application-event", "background-event"];
 
 fn of_java(side: &str) -> BTreeSet<String> {
@@ -24,7 +26,9 @@ fn of_java(side: &str) -> BTreeSet<String> {
         };
         if !WITHOUT_SUBJECT.iter().any(|prefix| name.starts_with(prefix)) {
             metrics.extend(
-                tags.replace('-', "_").split(" | ").map(|tags| format!("{group} {name} {tags} {pushed}")),
+                tags.replace('-', "_")
+                    .split(" | ")
+                    .map(|tags| format!("{group} {name} {tags} {pushed}")),
             );
         }
     }
@@ -59,7 +63,11 @@ async fn metrics_01_clients_have_the_metrics_of_javas() -> TestResult {
         ("share", worker.metrics()),
     ] {
         let (ours, javas) = (metrics.iter().map(describe).collect::<BTreeSet<_>>(), of_java(side));
-        assert!(ours == javas, "{side}: {:#?}", ours.symmetric_difference(&javas).collect::<Vec<_>>());
+        assert!(
+            ours == javas,
+            "{side}: {:#?}",
+            ours.symmetric_difference(&javas).collect::<Vec<_>>()
+        );
     }
     Ok(())
 }
@@ -68,10 +76,11 @@ async fn metrics_01_clients_have_the_metrics_of_javas() -> TestResult {
 async fn documentation_and_dashboard_match_the_metrics() -> TestResult {
     let Service { cluster, producer, member } = Service::start("classic").await?;
     let worker = milena::Consumer::builder(cluster.bootstrap()).share_group("q").build()?;
-    let all: Metrics = [producer.metrics(), member.metrics(), worker.metrics(), cluster.metrics().await]
-        .into_iter()
-        .flatten()
-        .collect();
+    let all: Metrics =
+        [producer.metrics(), member.metrics(), worker.metrics(), cluster.metrics().await]
+            .into_iter()
+            .flatten()
+            .collect();
     let documentation = std::fs::read_to_string("../../docs/metrics.md")?;
     for Metric { name, help, .. } in &all {
         let name = format!("`{name}`");

@@ -40,7 +40,10 @@ async fn metrics_08_connections_refreshes_and_rebalances_have_spans() -> TestRes
     service.member.close(LIMIT).await?;
     let log = LOG.lock().expect("no panic").clone();
     for span in [
-        &format!("connection{{client_id=\"milena\" node=1 address={}}}", service.cluster.bootstrap()),
+        &format!(
+            "connection{{client_id=\"milena\" node=1 address={}}}",
+            service.cluster.bootstrap()
+        ),
         "metadata_refresh{reason=bootstrap ",
         "rebalance{group=\"g\" reason=\"a consumer joins\"}",
     ] {
@@ -57,7 +60,11 @@ async fn metrics_08_transactions_have_spans_and_times() -> TestResult {
         let mut transaction = producer.begin().await?;
         transaction.send(Record::to("t").value("value")).await?;
         transaction.send_offsets(&member).await?;
-        if outcome == "committed" { transaction.commit().await } else { transaction.abort().await }?;
+        if outcome == "committed" {
+            transaction.commit().await
+        } else {
+            transaction.abort().await
+        }?;
         drop(transaction);
         let span = format!("transaction{{transactional_id=\"x\" outcome=\"{outcome}\"}}");
         let log = LOG.lock().expect("no panic").clone();
@@ -75,13 +82,16 @@ async fn only_a_dropped_producer_with_unsent_records_warns() -> TestResult {
     let cluster = cluster(1, None).await?;
     for (records, is_closed) in [(0, false), (7, false), (9, true)] {
         let producer = Producer::builder(cluster.bootstrap()).linger(LIMIT).build()?;
-        let _deliveries = producer.send_all((0..records).map(|_| Record::to("t").partition(0))).await?;
+        let _deliveries =
+            producer.send_all((0..records).map(|_| Record::to("t").partition(0))).await?;
         if is_closed {
             let _began = timeout(Duration::ZERO, producer.close(LIMIT)).await;
         }
         drop(producer);
-        let has_warned =
-            LOG.lock().expect("no panic").contains(&format!("to wait for them records={records}\n"));
+        let has_warned = LOG
+            .lock()
+            .expect("no panic")
+            .contains(&format!("to wait for them records={records}\n"));
         assert_eq!(has_warned, records == 7, "{records} records");
     }
     Ok(())

@@ -11,8 +11,8 @@ use super::api_driver::{AdminApiDriver, CallLimits};
 use super::item_call::{AdminApiHandler, CallOptions, CallResults, ItemCall, PendingItems};
 use super::items::{ItemId, check_unique, sorted_ids};
 use crate::client::{
-    CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot, Target,
-    Turn, UnsentRequest,
+    CallQueue, CallReceiver, ClientEngine, ClientHandle, Completion, Pending, RequestManager, Slot,
+    Target, Turn, UnsentRequest,
 };
 use crate::config::ClientConfig;
 use crate::error::{Error, Result};
@@ -25,7 +25,8 @@ use crate::time::Instant;
 /// Maximum number of queued requests and requests in flight.
 const REQUESTS_MAX: usize = 10_000;
 
-/// Maximum number of requests in flight to one broker. A simple consumer sends requests for many partitions to the same leader.
+/// Maximum number of requests in flight to one broker. A simple consumer sends requests for many
+/// partitions to the same leader.
 const IN_FLIGHT_MAX: usize = 100;
 
 /// The response to a request of any API.
@@ -36,8 +37,8 @@ pub type PendingResponse = Pending<Response>;
 pub enum Verdict {
     /// It is the result.
     Done,
-    /// Repeat the request after the backoff. For errors with [`ErrorCode::refreshes_metadata`], the metadata is refreshed first, and the
-    /// request may go to another broker.
+    /// Repeat the request after the backoff. For errors with [`ErrorCode::refreshes_metadata`], the
+    /// metadata is refreshed first, and the request may go to another broker.
     Retry(ErrorCode),
 }
 
@@ -53,23 +54,28 @@ impl RetryPolicy {
         Self { classify: Box::new(|_| Verdict::Done), lost: false }
     }
 
-    /// Retries a request after a lost connection or a request timeout. Any response is returned to the caller, even if it contains an
-    /// error.
+    /// Retries a request after a lost connection or a request timeout. Any response is returned to
+    /// the caller, even if it contains an error.
     pub fn lost() -> Self {
         Self { lost: true, ..Self::never() }
     }
 
-    /// Like [`lost`](Self::lost), and also repeats a request if `classify` returns [`Verdict::Retry`] for its response.
+    /// Like [`lost`](Self::lost), and also repeats a request if `classify` returns
+    /// [`Verdict::Retry`] for its response.
     pub fn classify(classify: impl FnMut(&Response) -> Verdict + Send + 'static) -> Self {
         Self { classify: Box::new(classify), lost: true }
     }
 
-    /// Like [`lost`](Self::lost), and also repeats a request after a retriable error code. A response that cannot be decoded is not
-    /// retried, and the caller gets the decoding error.
-    pub fn errors_of<R: Request>(code_of: impl Fn(&R::Response) -> ErrorCode + Send + 'static) -> Self {
-        Self::classify(move |response| match response.decode::<R>().map(|decoded| code_of(&decoded)) {
-            Ok(code) if code.is_retriable() => Verdict::Retry(code),
-            _ => Verdict::Done,
+    /// Like [`lost`](Self::lost), and also repeats a request after a retriable error code. A
+    /// response that cannot be decoded is not retried, and the caller gets the decoding error.
+    pub fn errors_of<R: Request>(
+        code_of: impl Fn(&R::Response) -> ErrorCode + Send + 'static,
+    ) -> Self {
+        Self::classify(move |response| {
+            match response.decode::<R>().map(|decoded| code_of(&decoded)) {
+                Ok(code) if code.is_retriable() => Verdict::Retry(code),
+                _ => Verdict::Done,
+            }
         })
     }
 
@@ -109,7 +115,8 @@ impl AdminHandle {
         self.max_retries = retries;
     }
 
-    /// Queues a request. The result is the response, or an error at `deadline` (by the driver's clock) at the latest.
+    /// Queues a request. The result is the response, or an error at `deadline` (by the driver's
+    /// clock) at the latest.
     pub fn submit(
         &self,
         target: Target,
@@ -120,9 +127,17 @@ impl AdminHandle {
         self.submit_request(target, UnsentRequest::new(request, deadline), policy)
     }
 
-    fn submit_request(&self, target: Target, request: UnsentRequest, policy: RetryPolicy) -> PendingResponse {
-        let request =
-            UnsentRequest { retries_lost: policy.retries_lost(), max_retries: self.max_retries, ..request };
+    fn submit_request(
+        &self,
+        target: Target,
+        request: UnsentRequest,
+        policy: RetryPolicy,
+    ) -> PendingResponse {
+        let request = UnsentRequest {
+            retries_lost: policy.retries_lost(),
+            max_retries: self.max_retries,
+            ..request
+        };
         self.queue.submit(|slot| Some(Submission::Request(target, request, Call { policy, slot })))
     }
 
@@ -182,7 +197,8 @@ impl AdminHandle {
 pub type AdminEngine = ClientEngine<()>;
 
 impl AdminEngine {
-    /// Creates an engine and its handle. Its metadata requests never create topics, whatever the configuration says.
+    /// Creates an engine and its handle. Its metadata requests never create topics, whatever the
+    /// configuration says.
     pub fn new(
         config: &ClientConfig,
         topics: MetadataTopics,
@@ -194,7 +210,8 @@ impl AdminEngine {
         config.max_in_flight = IN_FLIGHT_MAX;
         let (engine, client) = Self::without_managers(&config, topics, (), seed, now);
         let (queue, submissions) = CallQueue::bounded(client.signal(), REQUESTS_MAX);
-        let requests = AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
+        let requests =
+            AdminRequests { submissions, calls: BTreeMap::new(), api_drivers: Vec::new() };
         let engine = engine.with(requests).with_metrics(MetricsRole::Admin, &config, seed, |_| {});
         (engine, AdminHandle { queue, client, max_retries: u32::MAX })
     }
@@ -259,7 +276,9 @@ impl RequestManager<()> for AdminRequests {
         }
         if let Some(mut call) = self.calls.remove(&token) {
             let cluster = turn.client.metadata.cluster();
-            call.slot.complete(completion.result.map_err(|failure| Error::from_failure(failure, cluster)));
+            call.slot.complete(
+                completion.result.map_err(|failure| Error::from_failure(failure, cluster)),
+            );
         }
     }
 }

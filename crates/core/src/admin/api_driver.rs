@@ -20,16 +20,17 @@ use crate::network::{RequestFailure, RequestToken, Response, SharedRequest, Vers
 use crate::requests::{FIND_WITH_KEYS, FindCoordinators, coordinators_in};
 use crate::time::Instant;
 
-/// How often the driver checks whether the broker of an unanswered request is still in the cluster. An unanswered lookup also goes to a
-/// second broker after this time.
+/// How often the driver checks whether the broker of an unanswered request is still in the cluster.
+/// An unanswered lookup also goes to a second broker after this time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The number of retries for a topic that does not exist, and for a named broker that cannot be reached. A few retries cover a new topic
-/// and a closed connection. More would only delay the results of the other items.
+/// The number of retries for a topic that does not exist, and for a named broker that cannot be
+/// reached. A few retries cover a new topic and a closed connection. More would only delay the
+/// results of the other items.
 const SHORT_RETRIES: u32 = 3;
 
-/// The errors that are retried for a broker that is neither a leader nor a coordinator. Any other error, such as an unknown topic, is
-/// returned to the caller.
+/// The errors that are retried for a broker that is neither a leader nor a coordinator. Any other
+/// error, such as an unknown topic, is returned to the caller.
 const TRANSIENT_ERRORS: [ErrorCode; 4] = [
     ErrorCode::NOT_CONTROLLER,
     ErrorCode::LEADER_NOT_AVAILABLE,
@@ -42,7 +43,8 @@ const REPETITION: &str =
 /// Before this version, a Metadata request can create topics.
 const METADATA_WITHOUT_CREATION: i16 = 4;
 
-/// Finds the broker of each item, sends one request per broker, and repeats only the items that have failed. Kafka: `AdminApiDriver`.
+/// Finds the broker of each item, sends one request per broker, and repeats only the items that
+/// have failed. Kafka: `AdminApiDriver`.
 #[derive(Debug)]
 pub(super) struct AdminApiDriver {
     handler: AdminApiHandler,
@@ -149,7 +151,8 @@ impl AdminApiDriver {
         Self { handler, limits, unsent, submitted: BTreeMap::new(), results, slot }
     }
 
-    /// Sends the requests that are due. Returns the time of the next poll, or `None` if the call has ended.
+    /// Sends the requests that are due. Returns the time of the next poll, or `None` if the call
+    /// has ended.
     pub(super) fn poll(&mut self, client: &mut ClientCore, now: Instant) -> Option<Instant> {
         if self.slot.is_abandoned() {
             self.submitted.keys().for_each(|token| client.cancel(*token));
@@ -174,8 +177,9 @@ impl AdminApiDriver {
         if next_at.is_none() {
             let cluster = client.metadata.cluster();
             let results = self.results.drain(..).zip(&self.handler.items);
-            let results = results
-                .map(|(result, (_, subject))| Some(result?.map_err(|error| subject.error(error, cluster))));
+            let results = results.map(|(result, (_, subject))| {
+                Some(result?.map_err(|error| subject.error(error, cluster)))
+            });
             self.slot.complete(Ok(results.collect()));
         }
         next_at
@@ -213,14 +217,18 @@ impl AdminApiDriver {
         let Step { stage, form } = batch.step;
         let time_left = self.limits.deadline.max(now) - now;
         let mut options = self.limits.options;
-        options.timeout_ms = options.timeout_ms.min(time_left.as_millis().try_into().unwrap_or(i32::MAX));
+        options.timeout_ms =
+            options.timeout_ms.min(time_left.as_millis().try_into().unwrap_or(i32::MAX));
         let (target, request) = match stage {
             Stage::Lookup => (Target::Any, build_lookup(&self.targets(&batch))),
             Stage::AnyBroker => (Target::Any, (self.codec(form).build)(&batch.ids, options)),
-            Stage::Broker(node) => (Target::Node(node), (self.codec(form).build)(&batch.ids, options)),
+            Stage::Broker(node) => {
+                (Target::Node(node), (self.codec(form).build)(&batch.ids, options))
+            }
         };
         // This is a retry, so the broker that answered last time may have stale metadata.
-        if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0) {
+        if let Some(source) = batch.source.take_if(|_| target == Target::Any && batch.failures > 0)
+        {
             client.network.deprioritize(source, now);
         }
         let mut request = UnsentRequest::new(request, self.limits.deadline);
@@ -234,19 +242,26 @@ impl AdminApiDriver {
         self.submitted.insert(token, (now + interval, batch));
     }
 
-    /// Fails the items whose broker is unreachable when their check is due, if the call can succeed without them (behaviour metadata_67).
+    /// Fails the items whose broker is unreachable when their check is due, if the call can succeed
+    /// without them (behaviour metadata_67).
     fn skip_unreachable_brokers(&mut self, client: &mut ClientCore, now: Instant) {
-        if !self.handler.skips_unreachable_brokers || !self.results.iter().flatten().any(Result::is_ok) {
+        if !self.handler.skips_unreachable_brokers
+            || !self.results.iter().flatten().any(Result::is_ok)
+        {
             return;
         }
         self.submitted.retain(|token, (check_at, batch)| {
             let Stage::Broker(node) = batch.step.stage else { return true };
-            let Some(reason) = client.network.unavailability(node, now).filter(|_| now >= *check_at) else {
+            let Some(reason) =
+                client.network.unavailability(node, now).filter(|_| now >= *check_at)
+            else {
                 return true;
             };
             client.cancel(*token);
-            let failure =
-                RequestFailure::Disconnected { node_address: format!("broker {node}").into(), reason };
+            let failure = RequestFailure::Disconnected {
+                node_address: format!("broker {node}").into(),
+                reason,
+            };
             for id in &batch.ids {
                 self.results[id.0] = Some(Err(failure.clone().into()));
             }
@@ -254,7 +269,8 @@ impl AdminApiDriver {
         });
     }
 
-    /// Takes requests back from brokers that refuse connections or have left the cluster. A broker that is only slow keeps its request.
+    /// Takes requests back from brokers that refuse connections or have left the cluster. A broker
+    /// that is only slow keeps its request.
     fn take_back_from_dead_brokers(&mut self, client: &mut ClientCore, now: Instant) {
         let mut dead = Vec::new();
         for (token, (check_at, batch)) in self.submitted.iter_mut() {
@@ -263,10 +279,12 @@ impl AdminApiDriver {
                 *check_at = now + CHECK_INTERVAL;
             }
             let Stage::Broker(node) = batch.step.stage else { continue };
-            let has_left =
-                is_due && client.metadata.cluster().node(node).is_none() && !client.network.is_unlisted(node);
+            let has_left = is_due
+                && client.metadata.cluster().node(node).is_none()
+                && !client.network.is_unlisted(node);
             if has_left
-                || (client.asked_node(*token).is_none() && client.network.connection_failed(node, now))
+                || (client.asked_node(*token).is_none()
+                    && client.network.connection_failed(node, now))
             {
                 dead.push((*token, node));
             } else if is_due && client.network.is_unresponsive(node) {
@@ -277,10 +295,14 @@ impl AdminApiDriver {
         }
         for (token, node) in dead {
             client.cancel(token);
-            let reason =
-                client.network.unavailability(node, now).unwrap_or_else(|| "it is not available".into());
-            let failure =
-                RequestFailure::Disconnected { node_address: format!("broker {node}").into(), reason };
+            let reason = client
+                .network
+                .unavailability(node, now)
+                .unwrap_or_else(|| "it is not available".into());
+            let failure = RequestFailure::Disconnected {
+                node_address: format!("broker {node}").into(),
+                reason,
+            };
             self.complete_batch(token, Err(&failure), client, now);
         }
     }
@@ -301,20 +323,23 @@ impl AdminApiDriver {
         let parsed = result
             .map_err(Clone::clone)
             .and_then(|response| parse(response).map_err(RequestFailure::Malformed));
-        let parsed = parsed.unwrap_or_else(|failure| same_for_all(&batch.ids, Some(&failure.into())));
+        let parsed =
+            parsed.unwrap_or_else(|failure| same_for_all(&batch.ids, Some(&failure.into())));
         for (&id, result) in batch.ids.iter().zip(parsed) {
             match result {
                 // The response has left the item out.
                 None => {}
                 Some(Ok(value)) => match value.downcast_ref() {
                     Some(FoundBroker(node)) => {
-                        let step = Step { stage: Stage::Broker(*node), form: RequestForm::Preferred };
+                        let step =
+                            Step { stage: Stage::Broker(*node), form: RequestForm::Preferred };
                         next.entry(NextStep::Send(step)).or_default().push(id);
                     }
                     None => self.results[id.0] = Some(Ok(value)),
                 },
                 Some(Err(ItemError::Request(RequestFailure::DeadlinePassed { cause, .. }))) => {
-                    let better_cause = client.metadata.lockout_reason().or_else(|| batch.last_error.clone());
+                    let better_cause =
+                        client.metadata.lockout_reason().or_else(|| batch.last_error.clone());
                     self.time_out(id, &better_cause.unwrap_or(cause), now);
                 }
                 Some(Err(error)) => match self.step_after(&batch, id, &error) {
@@ -333,15 +358,18 @@ impl AdminApiDriver {
                     };
                     for ids in ids.chunks(items_max) {
                         let last_error = batch.last_error.clone();
-                        self.unsent.push((now, Batch { ids: ids.to_vec(), step, last_error, ..batch }));
+                        self.unsent
+                            .push((now, Batch { ids: ids.to_vec(), step, last_error, ..batch }));
                     }
                 }
                 NextStep::Retry(step, error) => {
                     let retry_at = now + client.backoff().after(batch.failures);
                     let (failures, last_error) = (batch.failures + 1, Some(error.into()));
                     let is_repeated = batch.is_repeated || (batch.is_change && result.is_err());
-                    self.unsent
-                        .push((retry_at, Batch { ids, step, failures, last_error, is_repeated, ..batch }));
+                    self.unsent.push((
+                        retry_at,
+                        Batch { ids, step, failures, last_error, is_repeated, ..batch },
+                    ));
                 }
             }
         }
@@ -357,7 +385,9 @@ impl AdminApiDriver {
         };
         let needs_fallback = match error {
             ItemError::Refused { code, .. } => self.handler.fallback_errors.contains(code),
-            ItemError::Request(failure) => matches!(failure, RequestFailure::UnsupportedVersion { .. }),
+            ItemError::Request(failure) => {
+                matches!(failure, RequestFailure::UnsupportedVersion { .. })
+            }
         };
         if needs_fallback && batch.step.form == RequestForm::Preferred && has_fallback {
             return Some(NextStep::Send(Step { form: RequestForm::Fallback, ..batch.step }));
@@ -365,15 +395,17 @@ impl AdminApiDriver {
         let has_short_retry = batch.failures < SHORT_RETRIES;
         let is_retriable = match error {
             ItemError::Refused { code, .. } => match (*code, target) {
-                (ErrorCode::THROTTLING_QUOTA_EXCEEDED, _) => !self.limits.options.fails_on_quota_violation,
+                (ErrorCode::THROTTLING_QUOTA_EXCEEDED, _) => {
+                    !self.limits.options.fails_on_quota_violation
+                }
                 (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, _) if is_lookup => has_short_retry,
                 (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, Target::Coordinator(_)) => false,
                 (code, Target::Leader { .. } | Target::Coordinator(_)) => code.is_retriable(),
                 (code, _) => TRANSIENT_ERRORS.contains(&code),
             },
-            ItemError::Request(RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. }) => {
-                has_short_retry || !matches!(target, Target::Node(_))
-            }
+            ItemError::Request(
+                RequestFailure::Disconnected { .. } | RequestFailure::TimedOut { .. },
+            ) => has_short_retry || !matches!(target, Target::Node(_)),
             ItemError::Request(_) => false,
         };
         (is_retriable && batch.failures < self.limits.max_retries)
@@ -382,7 +414,8 @@ impl AdminApiDriver {
 
     fn time_out(&mut self, id: ItemId, cause: &Arc<str>, now: Instant) {
         let (target, cause) = (self.target(id).to_string().into(), Arc::clone(cause));
-        let failure = RequestFailure::DeadlinePassed { target, waited: now - self.limits.started_at, cause };
+        let failure =
+            RequestFailure::DeadlinePassed { target, waited: now - self.limits.started_at, cause };
         self.results[id.0] = Some(Err(failure.into()));
     }
 }
@@ -392,7 +425,8 @@ impl Batch {
         if self.is_repeated
             && let ItemError::Refused { code, message } = &mut error
         {
-            *message = Some(format!("{} ({REPETITION})", message.as_deref().unwrap_or(code.message())));
+            *message =
+                Some(format!("{} ({REPETITION})", message.as_deref().unwrap_or(code.message())));
         }
         error
     }
@@ -405,8 +439,12 @@ struct FoundBroker(NodeId);
 pub fn metadata_request(topics: Option<Vec<String>>) -> Versioned<MetadataRequest> {
     let topic = |name| MetadataRequestTopic { name: Some(name), ..Default::default() };
     let topics = topics.map(|names| names.into_iter().map(topic).collect());
-    Versioned::new(MetadataRequest { topics, allow_auto_topic_creation: false, ..Default::default() })
-        .at_least(METADATA_WITHOUT_CREATION)
+    Versioned::new(MetadataRequest {
+        topics,
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    })
+    .at_least(METADATA_WITHOUT_CREATION)
 }
 
 /// Builds one request that finds the brokers of all targets. Kafka: `AdminApiLookupStrategy`.
@@ -429,7 +467,10 @@ fn parse_lookup(targets: &[&Target], response: &Response) -> Result<ParsedItems,
         [Target::Coordinator(_), ..] => find_coordinators(targets, response)?,
         _ => find_in_metadata(targets, &response.decode::<MetadataRequest>()?),
     };
-    Ok(nodes.into_iter().map(|node| Some(node.map(|id| Box::new(FoundBroker(id)) as AnyValue))).collect())
+    Ok(nodes
+        .into_iter()
+        .map(|node| Some(node.map(|id| Box::new(FoundBroker(id)) as AnyValue)))
+        .collect())
 }
 
 fn find_coordinators(
@@ -437,7 +478,8 @@ fn find_coordinators(
     response: &Response,
 ) -> Result<Vec<Result<NodeId, ItemError>>, DecodeError> {
     let all = coordinators_in(response.decode::<FindCoordinatorRequest>()?, response.version);
-    let by_name: BTreeMap<_, _> = all.iter().map(|found| (Some(found.key.as_str()), found)).collect();
+    let by_name: BTreeMap<_, _> =
+        all.iter().map(|found| (Some(found.key.as_str()), found)).collect();
     let find = |target| {
         let found = if response.version < FIND_WITH_KEYS {
             all.first()
@@ -458,7 +500,10 @@ fn name_of(target: &Target) -> Option<&str> {
     }
 }
 
-fn find_in_metadata(targets: &[&Target], metadata: &MetadataResponse) -> Vec<Result<NodeId, ItemError>> {
+fn find_in_metadata(
+    targets: &[&Target],
+    metadata: &MetadataResponse,
+) -> Vec<Result<NodeId, ItemError>> {
     let mut topics = BTreeMap::new();
     for topic in &metadata.topics {
         let leaders: BTreeMap<_, _> =
@@ -467,19 +512,28 @@ fn find_in_metadata(targets: &[&Target], metadata: &MetadataResponse) -> Vec<Res
     }
     let find_broker = |id, code, message: &str| {
         let exists = metadata.brokers.iter().any(|broker| broker.node_id == id);
-        exists.then_some(id).ok_or_else(|| ItemError::Refused { code, message: Some(message.to_owned()) })
+        exists
+            .then_some(id)
+            .ok_or_else(|| ItemError::Refused { code, message: Some(message.to_owned()) })
     };
     let find = |target: &Target| match target {
         Target::Leader { topic, partition } => {
-            let (code, leaders) = topics.get(&**topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+            let (code, leaders) =
+                topics.get(&**topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             ItemError::check(*code, None)?;
             let leader = *leaders.get(partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
             if leader < 0 { Err(ErrorCode::LEADER_NOT_AVAILABLE.into()) } else { Ok(leader) }
         }
-        Target::Node(id) => {
-            find_broker(*id, ErrorCode::BROKER_NOT_AVAILABLE, "the cluster has no live broker with this id")
-        }
-        _ => find_broker(metadata.controller_id, ErrorCode::NOT_CONTROLLER, "the cluster has no controller"),
+        Target::Node(id) => find_broker(
+            *id,
+            ErrorCode::BROKER_NOT_AVAILABLE,
+            "the cluster has no live broker with this id",
+        ),
+        _ => find_broker(
+            metadata.controller_id,
+            ErrorCode::NOT_CONTROLLER,
+            "the cluster has no controller",
+        ),
     };
     targets.iter().copied().map(find).collect()
 }

@@ -1,27 +1,30 @@
-//! The calls for groups and offsets. They are in the core because they choose between APIs and versions, or share them with consumers.
+//! The calls for groups and offsets. They are in the core because they choose between APIs and
+//! versions, or share them with consumers.
 
 use std::collections::BTreeMap;
 
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
-    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest, ListedGroup,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
-    consumer_group_describe_response, describe_groups_response,
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest,
+    ListedGroup, OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteRequestPartition,
+    OffsetDeleteRequestTopic, consumer_group_describe_response, describe_groups_response,
 };
 
 use super::item_call::ItemCall;
 use super::items::{ItemError, ItemRoute, only_item};
 use crate::cluster::{NodeId, TopicPartition};
 use crate::requests::{
-    FetchOffsets, FetchedOffsets, OffsetAndMetadata, OffsetAndTimestamp, TopicIds, by_topic, commit_request,
-    commit_results, committed_offsets, list_offsets_request, listed_offsets, of_topic, offsets_of_group,
+    FetchOffsets, FetchedOffsets, OffsetAndMetadata, OffsetAndTimestamp, TopicIds, by_topic,
+    commit_request, commit_results, committed_offsets, list_offsets_request, listed_offsets,
+    of_topic, offsets_of_group,
 };
 
-/// The maximum number of partitions in one request. The coordinator writes the partitions of a request as one record batch, which must fit
-/// into message.max.bytes.
+/// The maximum number of partitions in one request. The coordinator writes the partitions of a
+/// request as one record batch, which must fit into message.max.bytes.
 pub const WRITTEN_PARTITIONS_MAX: usize = 1_000;
 
-/// A call that changes offsets of one group. Its only item is the group, with the error code of each partition.
+/// A call that changes offsets of one group. Its only item is the group, with the error code of
+/// each partition.
 pub type OffsetWrite = ItemCall<String, Vec<(TopicPartition, ErrorCode)>>;
 
 /// A coordinator's description of a group of either protocol.
@@ -46,7 +49,8 @@ pub fn list_groups(brokers: Vec<NodeId>) -> ItemCall<NodeId, Vec<ListedGroup>> {
     )
 }
 
-/// Describes groups with ConsumerGroupDescribe, and those that it does not know with DescribeGroups.
+/// Describes groups with ConsumerGroupDescribe, and those that it does not know with
+/// DescribeGroups.
 pub fn describe_groups(groups: Vec<String>) -> ItemCall<String, AnyDescribedGroup> {
     ItemCall::new(
         ItemRoute::group_coordinators(),
@@ -65,7 +69,8 @@ pub fn describe_groups(groups: Vec<String>) -> ItemCall<String, AnyDescribedGrou
         |groups, _| DescribeGroupsRequest { groups, ..Default::default() },
         |_, response| {
             let results = response.groups.into_iter().map(|mut group| {
-                // Before version 6, a group that does not exist has this state and no error (KIP-1043).
+                // Before version 6, a group that does not exist has this state and no error
+                // (KIP-1043).
                 if group.error_code.is_ok() && group.group_state == "Dead" {
                     group.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
                 }
@@ -85,7 +90,9 @@ pub fn delete_groups(groups: Vec<String>) -> ItemCall<String, ()> {
         |groups_names, _| DeleteGroupsRequest { groups_names },
         |_, response| {
             let groups = response.results.into_iter();
-            Ok(groups.map(|group| (group.group_id, ItemError::check(group.error_code, group.error_message))))
+            Ok(groups.map(|group| {
+                (group.group_id, ItemError::check(group.error_code, group.error_message))
+            }))
         },
     )
 }
@@ -98,10 +105,13 @@ pub fn list_offsets(
         ItemRoute::leaders(),
         timestamps,
         |timestamps, options| {
-            let partitions = timestamps.iter().map(|(partition, timestamp)| (partition, None, *timestamp));
+            let partitions =
+                timestamps.iter().map(|(partition, timestamp)| (partition, None, *timestamp));
             list_offsets_request(partitions, options.is_read_committed, options.timeout_ms)
         },
-        |_, response| Ok(listed_offsets(response).map(|(at, found)| (at, found.map_err(ItemError::from)))),
+        |_, response| {
+            Ok(listed_offsets(response).map(|(at, found)| (at, found.map_err(ItemError::from))))
+        },
     )
 }
 
@@ -110,7 +120,10 @@ pub fn list_group_offsets(
     groups: Vec<String>,
 ) -> ItemCall<String, BTreeMap<TopicPartition, OffsetAndMetadata>> {
     let only_committed = |fetched: Result<FetchedOffsets, ErrorCode>| {
-        Ok(fetched?.into_iter().filter_map(|(partition, offset)| Some((partition, offset.ok()??))).collect())
+        Ok(fetched?
+            .into_iter()
+            .filter_map(|(partition, offset)| Some((partition, offset.ok()??)))
+            .collect())
     };
     ItemCall::new(
         ItemRoute::group_coordinators(),
@@ -118,7 +131,10 @@ pub fn list_group_offsets(
         |groups, _| FetchOffsets::of_groups(groups),
         move |_, response| {
             let results = response.groups.into_iter().map(move |group| {
-                (group.group_id.clone(), only_committed(offsets_of_group(group, &TopicIds::default())))
+                (
+                    group.group_id.clone(),
+                    only_committed(offsets_of_group(group, &TopicIds::default())),
+                )
             });
             Ok(results)
         },
@@ -134,7 +150,10 @@ pub fn list_group_offsets(
 }
 
 /// Commits at most [`WRITTEN_PARTITIONS_MAX`] offsets for a group, without being its member.
-pub fn alter_group_offsets(group: &str, offsets: &[(TopicPartition, OffsetAndMetadata)]) -> OffsetWrite {
+pub fn alter_group_offsets(
+    group: &str,
+    offsets: &[(TopicPartition, OffsetAndMetadata)],
+) -> OffsetWrite {
     let offsets: BTreeMap<_, _> = offsets.iter().cloned().collect();
     ItemCall::new(
         ItemRoute::group_coordinators(),
@@ -145,14 +164,17 @@ pub fn alter_group_offsets(group: &str, offsets: &[(TopicPartition, OffsetAndMet
         },
         |group, response| {
             let topic_ids = TopicIds::default();
-            // The response has no field for an error of the whole group. It repeats such an error for each partition.
+            // The response has no field for an error of the whole group. It repeats such an error
+            // for each partition.
             let codes = commit_results(response, &topic_ids).map(|(partition, code)| match code {
                 ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::REBALANCE_IN_PROGRESS => {
                     let message = "the group has members: stop them before you change its offsets";
                     Err(ItemError::Refused { code, message: Some(message.to_owned()) })
                 }
                 ErrorCode::GROUP_AUTHORIZATION_FAILED => Err(code.into()),
-                _ if code.is_retriable() && code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Err(code.into()),
+                _ if code.is_retriable() && code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
+                    Err(code.into())
+                }
                 _ => Ok((partition, code)),
             });
             Ok(only_item(group, codes.collect()))
@@ -171,14 +193,16 @@ pub fn delete_group_offsets(group: &str, partitions: &[TopicPartition]) -> Offse
             let entries = partitions
                 .iter()
                 .map(|at| (at, OffsetDeleteRequestPartition { partition_index: at.partition }));
-            let topics =
-                by_topic(entries).map(|(name, partitions)| OffsetDeleteRequestTopic { name, partitions });
+            let topics = by_topic(entries)
+                .map(|(name, partitions)| OffsetDeleteRequestTopic { name, partitions });
             OffsetDeleteRequest { group_id: group.concat(), topics: topics.collect() }
         },
         |group, response| {
             ItemError::check(response.error_code, None)?;
             let codes = response.topics.into_iter().flat_map(|topic| {
-                of_topic(topic.name, topic.partitions, |entry| (entry.partition_index, entry.error_code))
+                of_topic(topic.name, topic.partitions, |entry| {
+                    (entry.partition_index, entry.error_code)
+                })
             });
             Ok(only_item(group, Ok(codes.collect())))
         },

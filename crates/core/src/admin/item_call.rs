@@ -1,7 +1,7 @@
 //! [`ItemCall`]: the requests and responses of an admin call with many items.
 //!
-//! The driver knows items only by their [`ItemId`], and their values only as `dyn Any`. That way the driver is compiled once, instead of
-//! once for each type of call.
+//! The driver knows items only by their [`ItemId`], and their values only as `dyn Any`. That way
+//! the driver is compiled once, instead of once for each type of call.
 
 use std::any::Any;
 use std::fmt::{self, Display};
@@ -43,7 +43,8 @@ pub struct CallOptions {
 
 /// The value of an item. It has the type `V` of its [`ItemCall`].
 pub(super) type AnyValue = Box<dyn Any + Send>;
-/// The result of each item of a request, in its order. `None` if the response has left the item out.
+/// The result of each item of a request, in its order. `None` if the response has left the item
+/// out.
 pub(super) type ParsedItems = Vec<Option<Result<AnyValue, ItemError>>>;
 /// Like [`ParsedItems`], for the whole call and in the caller's order.
 pub(super) type CallResults = Vec<Option<Result<AnyValue>>>;
@@ -52,7 +53,8 @@ type BuildRequest = Box<dyn Fn(&[ItemId], CallOptions) -> SharedRequest + Send>;
 type ParseResponse = Box<dyn Fn(&[ItemId], &Response) -> Result<ParsedItems, DecodeError> + Send>;
 type ResponseTo<R> = <<R as TypedRequest>::Message as Request>::Response;
 
-/// Builds one kind of request and reads its response. The items are those of one broker, in the order of their keys.
+/// Builds one kind of request and reads its response. The items are those of one broker, in the
+/// order of their keys.
 pub(super) struct ItemCodec {
     pub(super) build: BuildRequest,
     pub(super) parse: ParseResponse,
@@ -76,9 +78,11 @@ impl fmt::Debug for AdminApiHandler {
     }
 }
 
-/// A call whose items have the key `K` and the result `V`. It only translates messages: the driver finds the brokers and retries.
+/// A call whose items have the key `K` and the result `V`. It only translates messages: the driver
+/// finds the brokers and retries.
 ///
-/// `build` and `parse` get the items of one broker, sorted. If `parse` fails, all of these items fail with its error.
+/// `build` and `parse` get the items of one broker, sorted. If `parse` fails, all of these items
+/// fail with its error.
 #[derive(Debug)]
 #[must_use]
 pub struct ItemCall<K, V> {
@@ -113,26 +117,29 @@ impl<K: Clone + Ord + Send + Sync + 'static, V: Send + 'static> ItemCall<K, V> {
         Self::from_codec(route, keys, codec)
     }
 
-    /// Adds an older API or version. It is used for brokers that do not support the preferred request, and for items that failed with one
-    /// of `errors`.
+    /// Adds an older API or version. It is used for brokers that do not support the preferred
+    /// request, and for items that failed with one of `errors`.
     pub fn fallback<R: TypedRequest, P: ItemResults<K, V>>(
         mut self,
         errors: &'static [ErrorCode],
         build: impl Fn(Vec<K>, CallOptions) -> R + Send + 'static,
         parse: impl Fn(&[K], ResponseTo<R>) -> Result<P, ItemError> + Send + 'static,
     ) -> Self {
-        self.handler.fallback = Some(Self::codec(&self.keys, builder(Arc::clone(&self.keys), build), parse));
+        self.handler.fallback =
+            Some(Self::codec(&self.keys, builder(Arc::clone(&self.keys), build), parse));
         self.handler.fallback_errors = errors;
         self
     }
 
-    /// Sends one request for each item. After [`fallback`](Self::fallback), this applies only to the fallback.
+    /// Sends one request for each item. After [`fallback`](Self::fallback), this applies only to
+    /// the fallback.
     pub fn one_item_per_request(mut self) -> Self {
         self.handler.fallback.as_mut().unwrap_or(&mut self.handler.preferred).items_max = 1;
         self
     }
 
-    /// Lets the items of a broker that cannot be reached fail early, when another item has succeeded.
+    /// Lets the items of a broker that cannot be reached fail early, when another item has
+    /// succeeded.
     pub fn skip_unreachable_brokers(mut self) -> Self {
         self.handler.skips_unreachable_brokers = true;
         self

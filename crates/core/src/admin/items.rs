@@ -55,7 +55,10 @@ impl From<ErrorCode> for ItemError {
 }
 
 /// Returns the items of a response that has only one.
-pub fn only_item<K: Clone, V>(keys: &[K], result: Result<V, ItemError>) -> Option<(K, Result<V, ItemError>)> {
+pub fn only_item<K: Clone, V>(
+    keys: &[K],
+    result: Result<V, ItemError>,
+) -> Option<(K, Result<V, ItemError>)> {
     Some((keys.first()?.clone(), result))
 }
 
@@ -78,7 +81,9 @@ impl Subject {
             ItemError::Request(failure) => Error::from_failure(failure, cluster),
         };
         match self {
-            Self::Topic(topic) => error.context(format!("topic `{topic}`")).in_topic(&topic.as_str().into()),
+            Self::Topic(topic) => {
+                error.context(format!("topic `{topic}`")).in_topic(&topic.as_str().into())
+            }
             Self::Partition(partition) => error.context(partition).at(partition),
             Self::Other(name) => error.context(name),
         }
@@ -142,7 +147,8 @@ impl<K> std::fmt::Debug for ItemRoute<K> {
     }
 }
 
-/// Returns the ids of the items in the order of their keys. Items with the same key keep their order.
+/// Returns the ids of the items in the order of their keys. Items with the same key keep their
+/// order.
 pub(super) fn sorted_ids<K: Ord>(keys: &[K]) -> Vec<ItemId> {
     let mut ids: Vec<_> = (0..keys.len()).map(ItemId).collect();
     ids.sort_by_key(|id| &keys[id.0]);
@@ -155,7 +161,8 @@ pub(super) fn sorted_ids<K: Ord>(keys: &[K]) -> Vec<ItemId> {
 /// The text names the first item that is repeated.
 pub fn check_unique<K: Ord + Display>(keys: &[K]) -> Result<()> {
     let ids = sorted_ids(keys);
-    let repeated = ids.windows(2).filter(|pair| keys[pair[0].0] == keys[pair[1].0]).map(|pair| pair[1].0);
+    let repeated =
+        ids.windows(2).filter(|pair| keys[pair[0].0] == keys[pair[1].0]).map(|pair| pair[1].0);
     let Some(first) = repeated.min() else { return Ok(()) };
     Err(Error::new(ErrorKind::Refused, format!("the call names `{}` twice", keys[first])))
 }

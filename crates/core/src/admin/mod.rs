@@ -1,12 +1,14 @@
 //! Sends single requests to brokers, for the admin client and the command-line tool.
 //!
-//! [`AdminHandle::submit`] takes a request with its target broker, deadline and retry policy. The client core finds the
-//! broker, connects, sends the request, and retries it with the backoff. Then it completes the [`PendingResponse`]. Many
-//! requests can be in flight to one broker. Brokers answer the requests of a connection in order, so a long poll delays all
-//! later responses of the same broker.
+//! [`AdminHandle::submit`] takes a request with its target broker, deadline and retry policy. The
+//! client core finds the broker, connects, sends the request, and retries it with the backoff. Then
+//! it completes the [`PendingResponse`]. Many requests can be in flight to one broker. Brokers
+//! answer the requests of a connection in order, so a long poll delays all later responses of the
+//! same broker.
 //!
-//! [`AdminHandle::submit_items`] takes an [`ItemCall`], whose items belong to different brokers. The `AdminApiDriver` finds their
-//! brokers, sends one request per broker, and repeats the items that have failed.
+//! [`AdminHandle::submit_items`] takes an [`ItemCall`], whose items belong to different brokers.
+//! The `AdminApiDriver` finds their brokers, sends one request per broker, and repeats the items
+//! that have failed.
 //!
 //! Kafka: `KafkaAdminClient`.
 

@@ -1,8 +1,10 @@
-//! All settings that the clients know by name. Error messages and docs/configuration.md are derived from this catalog.
+//! All settings that the clients know by name. Error messages and docs/configuration.md are derived
+//! from this catalog.
 //!
-//! Most entries come from the `settings!` tables of the clients, so a new setting needs only its row there. `catalog.tsv` adds the settings
-//! that the driver handles (TLS, SASL and config providers), and those of Java's clients that are ignored or refused. `librdkafka.tsv` has
-//! advice for the names that only librdkafka uses.
+//! Most entries come from the `settings!` tables of the clients, so a new setting needs only its
+//! row there. `catalog.tsv` adds the settings that the driver handles (TLS, SASL and config
+//! providers), and those of Java's clients that are ignored or refused. `librdkafka.tsv` has advice
+//! for the names that only librdkafka uses.
 
 #[cfg(test)]
 mod tests;
@@ -22,7 +24,8 @@ use crate::consumer::share::ShareConfig;
 
 type Entries = BTreeMap<&'static str, CatalogEntry>;
 
-/// Adds configurations to the catalog. Their `set` is defined here, because its errors refer to the settings of all other clients.
+/// Adds configurations to the catalog. Their `set` is defined here, because its errors refer to the
+/// settings of all other clients.
 macro_rules! configurations {
     ($($config:ty => $scope:ident,)*) => {
         $(impl $config {
@@ -72,7 +75,8 @@ pub struct CatalogEntry {
     pub default: String,
     /// What the clients do with it.
     pub support: Support,
-    /// The meaning, or the reason with the remedy. Empty if the setting is a row of a configuration, which has its own text.
+    /// The meaning, or the reason with the remedy. Empty if the setting is a row of a
+    /// configuration, which has its own text.
     pub note: &'static str,
 }
 
@@ -88,7 +92,8 @@ impl CatalogEntry {
                 _ => Support::Refused,
             };
             let clients = vec![ClientScope::All];
-            entries.insert(name, Self { name, clients, default: default.to_owned(), support, note });
+            entries
+                .insert(name, Self { name, clients, default: default.to_owned(), support, note });
         }
         entries.into_values()
     }
@@ -119,7 +124,8 @@ pub fn is_security_setting(name: &str) -> bool {
         && CatalogEntry::find(name).is_some()
 }
 
-/// Returns the settings of librdkafka that Kafka's clients do not have: the name, Kafka's name if there is one, and advice.
+/// Returns the settings of librdkafka that Kafka's clients do not have: the name, Kafka's name if
+/// there is one, and advice.
 fn librdkafka_settings() -> impl Iterator<Item = [&'static str; 3]> {
     rows(include_str!("librdkafka.tsv"))
 }
@@ -132,18 +138,33 @@ fn rows<const N: usize>(table: &'static str) -> impl Iterator<Item = [&'static s
     })
 }
 
-/// Returns the result of `set`. `outcome` is the result from the client's table of settings: `None` if it has no row with this name.
-fn check_setting(name: &str, value: &str, outcome: Option<Result<(), String>>) -> Result<(), ConfigError> {
+/// Returns the result of `set`. `outcome` is the result from the client's table of settings: `None`
+/// if it has no row with this name.
+fn check_setting(
+    name: &str,
+    value: &str,
+    outcome: Option<Result<(), String>>,
+) -> Result<(), ConfigError> {
     let mut value = value.trim();
     let mut expected = match outcome {
         Some(Ok(())) => return Ok(()),
         Some(Err(expected)) => expected,
-        None => return check_without_row(CatalogEntry::find(name).ok_or_else(|| unknown(name))?, value),
+        None => {
+            return check_without_row(
+                CatalogEntry::find(name).ok_or_else(|| unknown(name))?,
+                value,
+            );
+        }
     };
     let key = name.to_owned();
     if name == "partitioner.class" {
-        let advice = "The client cannot load Java classes. Remove the setting to use Kafka's default.";
-        return Err(ConfigError::Unsupported { key, value: printable_value(value).to_owned(), advice });
+        let advice =
+            "The client cannot load Java classes. Remove the setting to use Kafka's default.";
+        return Err(ConfigError::Unsupported {
+            key,
+            value: printable_value(value).to_owned(),
+            advice,
+        });
     }
 
     let invalid_index = match name {
@@ -168,7 +189,8 @@ fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError
     let is_accepted = match entry.support {
         // In Java, all consumers have these settings, so accept them with their default values.
         Support::Works
-            if entry.clients == [ClientScope::Share] && value.eq_ignore_ascii_case(&entry.default) =>
+            if entry.clients == [ClientScope::Share]
+                && value.eq_ignore_ascii_case(&entry.default) =>
         {
             true
         }
@@ -179,7 +201,11 @@ fn check_without_row(entry: CatalogEntry, value: &str) -> Result<(), ConfigError
     if is_accepted || value.is_empty() {
         return Ok(());
     }
-    Err(ConfigError::Unsupported { key, value: printable_value(value).to_owned(), advice: entry.note })
+    Err(ConfigError::Unsupported {
+        key,
+        value: printable_value(value).to_owned(),
+        advice: entry.note,
+    })
 }
 
 fn unknown(name: &str) -> ConfigError {
@@ -200,8 +226,10 @@ fn most_similar_name(name: &str) -> Option<&'static str> {
     const MAX_DISTANCE: usize = 3;
     let length = name.chars().count();
     // The distance is at least the difference of the lengths, so most names need no comparison.
-    let candidates = CatalogEntry::all().filter(|entry| entry.name.len().abs_diff(length) <= MAX_DISTANCE);
-    let (distance, nearest) = candidates.map(|entry| (distance(name, entry.name), entry.name)).min()?;
+    let candidates =
+        CatalogEntry::all().filter(|entry| entry.name.len().abs_diff(length) <= MAX_DISTANCE);
+    let (distance, nearest) =
+        candidates.map(|entry| (distance(name, entry.name), entry.name)).min()?;
     (distance <= MAX_DISTANCE).then_some(nearest)
 }
 

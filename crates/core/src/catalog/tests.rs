@@ -1,4 +1,5 @@
-//! Compares the catalog with the rows of the configurations, and generates the tables of docs/configuration.md from both.
+//! Compares the catalog with the rows of the configurations, and generates the tables of
+//! docs/configuration.md from both.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -15,8 +16,8 @@ use crate::consumer::group::GroupConfig;
 use crate::consumer::share::ShareConfig;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
-const MARKER: &str =
-    "<!-- The rest is generated: MILENA_UPDATE_DOCS=1 cargo test -p milena-core --lib settings_ -->\n";
+const MARKER: &str = "<!-- The rest is generated: MILENA_UPDATE_DOCS=1 cargo test -p milena-core \
+    --lib settings_ -->\n";
 
 fn check_rows<C: Settings + Default + PartialEq + Debug>() {
     for row in C::ROWS {
@@ -49,7 +50,10 @@ fn settings_02_librdkafka_names_have_a_way_out() {
     for [name, in_kafka, advice] in librdkafka_settings() {
         assert!(CatalogEntry::find(in_kafka).is_some() || !advice.is_empty(), "{name}");
         let error = error(name);
-        assert!(["librdkafka", in_kafka, advice].iter().all(|part| error.contains(part)), "{error}");
+        assert!(
+            ["librdkafka", in_kafka, advice].iter().all(|part| error.contains(part)),
+            "{error}"
+        );
     }
 }
 
@@ -74,14 +78,16 @@ fn with_advice(name: &str, note: &str) -> String {
 
 fn tables() -> String {
     let with = |support| CatalogEntry::all().filter(move |entry| entry.support == support);
-    let accepted =
-        with(Support::Accepted).map(|entry| [code(entry.name), with_advice(entry.name, entry.note)]);
+    let accepted = with(Support::Accepted)
+        .map(|entry| [code(entry.name), with_advice(entry.name, entry.note)]);
     let refused = with(Support::Refused)
         .map(|entry| [code(entry.name), code(&entry.default), with_advice(entry.name, entry.note)]);
     let librdkafka = librdkafka_settings()
         .map(|[name, in_kafka, advice]| [code(name), code(in_kafka), with_advice(name, advice)]);
     let of = |scope| {
-        move |entry: &CatalogEntry| entry.clients.contains(&scope) && !is_security_setting(entry.name)
+        move |entry: &CatalogEntry| {
+            entry.clients.contains(&scope) && !is_security_setting(entry.name)
+        }
     };
     [
         working::<ClientConfig>("All clients", of(ClientScope::All)),
@@ -101,8 +107,9 @@ fn tables() -> String {
 fn working<C: Settings>(title: &str, is_in_section: impl Fn(&CatalogEntry) -> bool) -> String {
     let is_listed = |entry: &CatalogEntry| entry.support == Support::Works && is_in_section(entry);
     let rows = CatalogEntry::all().filter(is_listed).map(|entry| {
-        let meaning =
-            doc::<C>(entry.name).or(doc::<ClientConfig>(entry.name)).unwrap_or(entry.note.to_owned());
+        let meaning = doc::<C>(entry.name)
+            .or(doc::<ClientConfig>(entry.name))
+            .unwrap_or(entry.note.to_owned());
         assert!(!meaning.is_empty(), "{} needs a row or a note", entry.name);
         [code(entry.name), code(&entry.default), meaning.trim().to_owned()]
     });
@@ -113,7 +120,11 @@ fn doc<C: Settings>(name: &str) -> Option<String> {
     C::ROWS.iter().find(|row| row.name == name).map(Row::summary)
 }
 
-fn table<const N: usize>(title: &str, header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+fn table<const N: usize>(
+    title: &str,
+    header: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
     let rows: String = rows.map(|row| format!("| {} |\n", row.join(" | "))).collect();
     format!("\n## {title}\n\n| {} |\n|{}\n{rows}", header.join(" | "), "---|".repeat(N))
 }
@@ -160,12 +171,18 @@ fn each_codec_has_its_own_level() {
     let codecs = [Compression::Gzip, Compression::Zstd, Compression::Lz4, Compression::Snappy];
     assert_eq!(codecs.map(level), [Some(9), Some(-3), None, None]);
     let error = config.set("compression.zstd.level", "23").expect_err("out of range");
-    assert_eq!(error.to_string(), "`compression.zstd.level=23`: expected a whole number from -131072 to 22");
+    assert_eq!(
+        error.to_string(),
+        "`compression.zstd.level=23`: expected a whole number from -131072 to 22"
+    );
     for (key, value) in [("compression.gzip.level", "0"), ("compression.lz4.level", "18")] {
         assert!(config.set(key, value).is_err(), "{key}={value}");
     }
     config.set("compression.gzip.level", "-1").expect("Kafka's default");
-    assert_eq!(ProducerConfig { compression: Compression::Gzip, ..config }.compression_level(), Some(5));
+    assert_eq!(
+        ProducerConfig { compression: Compression::Gzip, ..config }.compression_level(),
+        Some(5)
+    );
 }
 
 #[test]
@@ -176,7 +193,8 @@ fn bootstrap_servers_are_parsed() {
     };
     let parsed = parse_bootstrap("a:1, [::1]:9092,PLAINTEXT://b:3,").expect("valid");
     assert_eq!(parsed, [("a".to_owned(), 1), ("::1".to_owned(), 9092), ("b".to_owned(), 3)]);
-    for bad in ["a", "a:", ":1", "a:0", "::1:9092", "a:70000", "token@a:1", "sb://a/;Key=secret:1"] {
+    for bad in ["a", "a:", ":1", "a:0", "::1:9092", "a:70000", "token@a:1", "sb://a/;Key=secret:1"]
+    {
         assert!(parse_bootstrap(bad).is_err(), "{bad}");
     }
 }
@@ -186,7 +204,9 @@ fn conflicting_settings_are_rejected() {
     let mut config = ProducerConfig::default();
     config.set("bootstrap.servers", "localhost:9092").expect("valid");
     assert_eq!(config.validate(), Ok(()));
-    for (key, value) in [("acks", "1"), ("max.in.flight.requests.per.connection", "6"), ("retries", "0")] {
+    for (key, value) in
+        [("acks", "1"), ("max.in.flight.requests.per.connection", "6"), ("retries", "0")]
+    {
         let mut config = config.clone();
         config.set(key, value).expect("valid alone");
         assert!(matches!(config.validate(), Err(ConfigError::Conflict(_))), "{key}");

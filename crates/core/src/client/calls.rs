@@ -1,6 +1,7 @@
 //! [`CallQueue`]: passes the calls of the application to a request manager, and their results back.
 //!
-//! A request manager needs no code of its own to fail calls at shutdown. When it is dropped, all pending and future calls fail.
+//! A request manager needs no code of its own to fail calls at shutdown. When it is dropped, all
+//! pending and future calls fail.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -47,7 +48,8 @@ impl QueueStatus {
     }
 }
 
-/// The application's side of the calls of one request manager. A call `C` contains the [`Slot`] for its result.
+/// The application's side of the calls of one request manager. A call `C` contains the [`Slot`] for
+/// its result.
 #[derive(Debug)]
 pub(crate) struct CallQueue<C> {
     /// The calls that the manager has not taken yet.
@@ -62,16 +64,21 @@ impl<C> CallQueue<C> {
     }
 
     /// Like [`new`](Self::new), but a call fails if `waiting_max` others have no result yet.
-    pub(crate) fn bounded(driver: &Arc<Signal>, waiting_max: usize) -> (Arc<Self>, CallReceiver<C>) {
+    pub(crate) fn bounded(
+        driver: &Arc<Signal>,
+        waiting_max: usize,
+    ) -> (Arc<Self>, CallReceiver<C>) {
         let (refusal, waiting) = Default::default();
-        let status = Arc::new(QueueStatus { refusal, waiting, waiting_max, driver: Arc::clone(driver) });
+        let status =
+            Arc::new(QueueStatus { refusal, waiting, waiting_max, driver: Arc::clone(driver) });
         let queue = Arc::new(Self { queued: Mutex::default(), status });
         (Arc::clone(&queue), CallReceiver(queue))
     }
 
     /// Queues a call, and wakes the driver. `build` returns None if it has completed the slot.
     ///
-    /// `build` runs under the queue's lock, so the manager gets the calls in the order in which they were built.
+    /// `build` runs under the queue's lock, so the manager gets the calls in the order in which
+    /// they were built.
     pub(crate) fn submit<T>(&self, build: impl FnOnce(Slot<T>) -> Option<C>) -> Pending<T> {
         let (sender, receiver) = oneshot::channel();
         let mut queued = self.queued.lock();
@@ -112,7 +119,8 @@ impl<C> Drop for CallReceiver<C> {
     }
 }
 
-/// The manager's side of a [`Pending`]. If it is dropped without a result, the call fails with the reason why the client has ended.
+/// The manager's side of a [`Pending`]. If it is dropped without a result, the call fails with the
+/// reason why the client has ended.
 #[derive(Debug)]
 pub(crate) struct Slot<T> {
     sender: Option<oneshot::Sender<Result<T>>>,

@@ -19,8 +19,8 @@ use crate::engine::{Command, Event, Job};
 use crate::invariant::bug;
 use crate::metadata::{Metadata, MetadataChange, MetadataTopics, MetadataUpdater};
 use crate::network::{
-    ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure, RequestOwner,
-    RequestToken, StateChange,
+    ClientRequest, ClientResponse, NetworkClient, NodeLane, NodeStateChange, RequestFailure,
+    RequestOwner, RequestToken, StateChange,
 };
 use crate::requests::{FindCoordinators, coordinators_in};
 use crate::signal::Signal;
@@ -42,7 +42,8 @@ pub struct ClientCore {
     coordinators: Coordinators,
     /// Jobs that the driver has not taken yet. The managers limit their number.
     jobs: VecDeque<OwnedJob>,
-    /// The index of the manager that is currently called. It gets the results of its requests and jobs.
+    /// The index of the manager that is currently called. It gets the results of its requests and
+    /// jobs.
     caller: u8,
 }
 
@@ -64,7 +65,8 @@ impl Job for OwnedJob {
 }
 
 impl ClientCore {
-    /// Creates a core without connections, and the handle for callers. `seed` determines all random decisions.
+    /// Creates a core without connections, and the handle for callers. `seed` determines all random
+    /// decisions.
     pub(super) fn new(
         config: &ClientConfig,
         topics: MetadataTopics,
@@ -75,7 +77,8 @@ impl ClientCore {
         let metadata = Metadata::new(config, Arc::clone(&signal), seed, now).with_topics(topics);
         let network = NetworkClient::new(config, seed ^ 1);
         let observer = network.warnings.observer.clone();
-        let handle = ClientHandle::new(metadata.handle(), signal, Arc::clone(network.metrics()), observer);
+        let handle =
+            ClientHandle::new(metadata.handle(), signal, Arc::clone(network.metrics()), observer);
         let core = Self {
             metadata,
             network,
@@ -88,7 +91,8 @@ impl ClientCore {
         (core, handle)
     }
 
-    /// Sends a request immediately. For requests that are built at the last moment, such as Produce and Fetch.
+    /// Sends a request immediately. For requests that are built at the last moment, such as Produce
+    /// and Fetch.
     ///
     /// # Errors
     /// Returns the request if the node does not accept it, see [`NetworkClient::can_send`].
@@ -101,8 +105,8 @@ impl ClientCore {
         self.network.send(node, RequestOwner::Manager(self.caller), request, now)
     }
 
-    /// Like [`send`](Self::send), but ignores the connection's limit of in-flight requests. A busy producer would otherwise never leave
-    /// room for telemetry.
+    /// Like [`send`](Self::send), but ignores the connection's limit of in-flight requests. A busy
+    /// producer would otherwise never leave room for telemetry.
     pub(super) fn send_beyond_limit(
         &mut self,
         node: NodeId,
@@ -110,21 +114,25 @@ impl ClientCore {
         now: Instant,
     ) -> Option<RequestToken> {
         let owner = RequestOwner::Manager(self.caller);
-        self.network.is_ready(node, now).then(|| self.network.transmit(node.into(), owner, request, now))
+        self.network
+            .is_ready(node, now)
+            .then(|| self.network.transmit(node.into(), owner, request, now))
     }
 
-    /// Submits a request: finds the target broker, connects to it, and sends the request as soon as possible. It ends at its deadline at
-    /// the latest.
+    /// Submits a request: finds the target broker, connects to it, and sends the request as soon as
+    /// possible. It ends at its deadline at the latest.
     pub fn submit(&mut self, target: Target, request: UnsentRequest, now: Instant) -> RequestToken {
         let token = self.network.next_token(RequestOwner::Manager(self.caller));
         self.unsent.submit(token, target, request, now);
         token
     }
 
-    /// Repeats a request after the backoff, because its response had this error. The token and the deadline stay the same. If the error
-    /// means that the broker is the wrong one, the metadata is refreshed first.
+    /// Repeats a request after the backoff, because its response had this error. The token and the
+    /// deadline stay the same. If the error means that the broker is the wrong one, the metadata is
+    /// refreshed first.
     ///
-    /// Only for submitted requests. A request that was sent with `send` must be repeated by its manager.
+    /// Only for submitted requests. A request that was sent with `send` must be repeated by its
+    /// manager.
     pub fn retry(&mut self, completion: Completion, code: ErrorCode, now: Instant) {
         if let Some(submitted) = completion.submitted {
             if let (Target::Any, Some(node)) = (&submitted.target, completion.node) {
@@ -134,7 +142,8 @@ impl ClientCore {
         }
     }
 
-    /// Like [`retry`](Self::retry), but after a failure without a response. Another broker or a later attempt may succeed.
+    /// Like [`retry`](Self::retry), but after a failure without a response. Another broker or a
+    /// later attempt may succeed.
     pub fn retry_failed(&mut self, completion: Completion, failure: &RequestFailure, now: Instant) {
         if let Some(submitted) = completion.submitted {
             self.unsent.retry_later(*submitted, &failure.to_string(), now);
@@ -151,8 +160,8 @@ impl ClientCore {
         &mut self.network.warnings
     }
 
-    /// Looks up a coordinator again before the next request, if its error means that it has moved. For managers that build a new
-    /// request instead of calling [`retry`](Self::retry).
+    /// Looks up a coordinator again before the next request, if its error means that it has moved.
+    /// For managers that build a new request instead of calling [`retry`](Self::retry).
     pub fn note_coordinator_error(&mut self, target: &Target, code: ErrorCode) {
         if let Target::Coordinator(key) = target
             && code.is_stale_coordinator()
@@ -161,21 +170,28 @@ impl ClientCore {
         }
     }
 
-    /// Holds a coordinator's response back until a new lookup, preferably at another broker, has named the coordinator.
+    /// Holds a coordinator's response back until a new lookup, preferably at another broker, has
+    /// named the coordinator.
     ///
-    /// A broker that has lost its role does not know that at once, and meanwhile refuses requests because of its outdated state. If the
-    /// lookup names the same broker, the manager gets the same response again, now with [`Completion::is_coordinator_confirmed`].
-    /// Otherwise the request is sent to the other broker. The token stays the same.
+    /// A broker that has lost its role does not know that at once, and meanwhile refuses requests
+    /// because of its outdated state. If the lookup names the same broker, the manager gets the
+    /// same response again, now with [`Completion::is_coordinator_confirmed`]. Otherwise the
+    /// request is sent to the other broker. The token stays the same.
     pub(crate) fn confirm_coordinator(&mut self, completion: Completion, now: Instant) {
-        let Completion { node: Some(node), result: Ok(response), submitted: Some(mut submitted), .. } =
-            completion
+        let Completion {
+            node: Some(node),
+            result: Ok(response),
+            submitted: Some(mut submitted),
+            ..
+        } = completion
         else {
             return bug!("only the response to a submitted request can be held back");
         };
         if let Target::Coordinator(key) = &submitted.target {
             self.coordinators.look_up_again(key);
         }
-        // This also connects to another broker if necessary, and the backoff gives that connection time.
+        // This also connects to another broker if necessary, and the backoff gives that connection
+        // time.
         self.network.deprioritize(node.id, now);
         submitted.held_response = Some((node, response));
         self.unsent.retry_later(
@@ -185,7 +201,8 @@ impl ClientCore {
         );
     }
 
-    /// The broker that the last lookup has named as this coordinator. `None` while it is being looked up.
+    /// The broker that the last lookup has named as this coordinator. `None` while it is being
+    /// looked up.
     pub(crate) fn known_coordinator(&self, target: &Target) -> Option<NodeId> {
         self.coordinators.known_for(target)
     }
@@ -197,7 +214,13 @@ impl ClientCore {
 
     /// The reason why a submitted request has no response yet, if it is known.
     pub(crate) fn wait_reason(&self, token: RequestToken, now: Instant) -> Option<Arc<str>> {
-        wait_reason_of(self.unsent.get(token)?, &self.metadata, &self.network, &self.coordinators, now)
+        wait_reason_of(
+            self.unsent.get(token)?,
+            &self.metadata,
+            &self.network,
+            &self.coordinators,
+            now,
+        )
     }
 
     /// Asks whether an unresponsive broker is still in the cluster. Returns when to ask again.
@@ -210,7 +233,8 @@ impl ClientCore {
         self.unsent.cancel(token);
     }
 
-    /// After an authentication failure: fails the manager's submitted requests that no other broker can answer.
+    /// After an authentication failure: fails the manager's submitted requests that no other broker
+    /// can answer.
     pub(crate) fn fail_unauthenticated(&mut self, change: &NodeStateChange) {
         let of_all = self.network.authentication_failure_of_all_nodes(change);
         let is_everywhere = of_all.is_some();
@@ -226,7 +250,8 @@ impl ClientCore {
         self.unsent.fail_waiting(is_affected, &RequestFailure::Authentication(failure));
     }
 
-    /// Decodes a response. Closes the connection if the response is malformed. throttle_time_ms was already handled, except for Produce.
+    /// Decodes a response. Closes the connection if the response is malformed. throttle_time_ms was
+    /// already handled, except for Produce.
     ///
     /// # Errors
     /// The reason why there is no response, or [`RequestFailure::Malformed`].
@@ -244,7 +269,8 @@ impl ClientCore {
         })
     }
 
-    /// Runs a job outside of the driver. The result goes to [`RequestManager::handle_job`](super::RequestManager::handle_job).
+    /// Runs a job outside of the driver. The result goes to
+    /// [`RequestManager::handle_job`](super::RequestManager::handle_job).
     pub fn run(&mut self, job: Box<dyn Job>) {
         self.jobs.push_back(OwnedJob { owner: self.caller, job });
     }
@@ -299,10 +325,15 @@ impl ClientCore {
         let found = match self.decode::<FindCoordinatorRequest>(&completion, now) {
             Ok(response) => match coordinators_in(response, version).first() {
                 Some(found) if found.error_code.is_ok() => Ok(found.node_id),
-                found => Err(found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |found| found.error_code)),
+                found => {
+                    Err(found.map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |found| found.error_code))
+                }
             },
-            // Another lookup would fail at once too, so the driver would never leave its turn. A controller's listener causes this.
-            Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
+            // Another lookup would fail at once too, so the driver would never leave its turn. A
+            // controller's listener causes this.
+            Err(
+                failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_)),
+            ) => {
                 if let Some(key) = self.coordinators.end_lookup(completion.token, None, None, now) {
                     self.unsent.fail_coordinator(&key, &failure);
                 }
@@ -325,23 +356,27 @@ impl ClientCore {
                 let source = completion.node.map(|node| node.id);
                 let key = self.coordinators.end_lookup(completion.token, found.ok(), source, now);
                 if let (Some(key), Err(code)) = (key, found) {
-                    let failure = RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
+                    let failure =
+                        RequestFailure::NoCoordinator { coordinator: key.to_string().into(), code };
                     self.unsent.fail_coordinator(&key, &failure);
                 }
             }
         }
     }
 
-    /// Takes the addresses of coordinators from any FindCoordinator response, even one for an admin call.
+    /// Takes the addresses of coordinators from any FindCoordinator response, even one for an admin
+    /// call.
     fn add_coordinators(&mut self, response: &ClientResponse) {
         if response.api == ApiKey::FindCoordinator
             && let Ok(outcome) = &response.result
             && let Ok(found) = outcome.decode::<FindCoordinatorRequest>()
         {
             for found in coordinators_in(found, outcome.version) {
-                let is_valid = found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
+                let is_valid =
+                    found.error_code.is_ok() && found.node_id >= 0 && !found.host.is_empty();
                 if is_valid && let Ok(port) = found.port.try_into() {
-                    let node = Node { id: found.node_id, host: found.host.into(), port, rack: None };
+                    let node =
+                        Node { id: found.node_id, host: found.host.into(), port, rack: None };
                     self.network.add_coordinator(node, self.metadata.cluster());
                 }
             }
@@ -411,7 +446,12 @@ impl ClientCore {
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub(super) fn next_timeout(&self) -> Instant {
         let others = [self.network.next_timeout(), self.updater.next_timeout(&self.metadata)];
-        others.into_iter().flatten().chain([self.unsent.next_timeout()]).min().unwrap_or(Instant::FAR_FUTURE)
+        others
+            .into_iter()
+            .flatten()
+            .chain([self.unsent.next_timeout()])
+            .min()
+            .unwrap_or(Instant::FAR_FUTURE)
     }
 
     /// Ends all waits for metadata, and closes the connections.
@@ -422,33 +462,40 @@ impl ClientCore {
     }
 }
 
-/// One kind of work that needs requests to brokers. `S` is the shared state of all managers of a client.
+/// One kind of work that needs requests to brokers. `S` is the shared state of all managers of a
+/// client.
 ///
-/// Managers do not call each other. When a manager is dropped, all calls that are waiting for it must fail. The engine drops its managers
-/// when the client closes or the driver panics.
+/// Managers do not call each other. When a manager is dropped, all calls that are waiting for it
+/// must fail. The engine drops its managers when the client closes or the driver panics.
 pub trait RequestManager<S>: Send + Debug {
-    /// Does the work that is due, and sends requests. Returns when it must be called again, if there is no event before.
+    /// Does the work that is due, and sends requests. Returns when it must be called again, if
+    /// there is no event before.
     fn poll(&mut self, turn: &mut Turn<'_, S>) -> Instant;
 
-    /// Handles the result of a request of this manager. Called once for each token, and again after each [`ClientCore::retry`].
+    /// Handles the result of a request of this manager. Called once for each token, and again after
+    /// each [`ClientCore::retry`].
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, S>);
 
-    /// Handles new leaders, topic ids, partitions or brokers. [`ClientCore::metadata`] already contains them.
+    /// Handles new leaders, topic ids, partitions or brokers. [`ClientCore::metadata`] already
+    /// contains them.
     fn handle_metadata(&mut self, _change: &MetadataChange, _turn: &mut Turn<'_, S>) {}
 
-    /// Handles a broker that was connected or disconnected, or that became unresponsive or responds again.
+    /// Handles a broker that was connected or disconnected, or that became unresponsive or responds
+    /// again.
     fn handle_node(&mut self, _change: &NodeStateChange, _turn: &mut Turn<'_, S>) {}
 
     /// Handles the end of a job that this manager has passed to [`ClientCore::run`].
     fn handle_job(&mut self, _job: Box<dyn Job>, _turn: &mut Turn<'_, S>) {}
 
-    /// Returns true if this manager has no more work, so that the client can close. Called in each turn of the close, after all previous
-    /// managers have returned true. From the first call on, batches must not wait for more records.
+    /// Returns true if this manager has no more work, so that the client can close. Called in each
+    /// turn of the close, after all previous managers have returned true. From the first call on,
+    /// batches must not wait for more records.
     fn close(&mut self, _turn: &mut Turn<'_, S>) -> bool {
         true
     }
 
-    /// This manager's part of [`Engine::check_invariants`](crate::engine::Engine::check_invariants).
+    /// This manager's part of
+    /// [`Engine::check_invariants`](crate::engine::Engine::check_invariants).
     fn check_invariants(&self, _state: &S) {}
 }
 
@@ -461,6 +508,7 @@ pub struct Turn<'a, S> {
     pub client: &'a mut ClientCore,
     /// The time of the turn.
     pub now: Instant,
-    /// A manager sets this after a change of `state` that another manager needs. All managers are then polled again in this turn.
+    /// A manager sets this after a change of `state` that another manager needs. All managers are
+    /// then polled again in this turn.
     pub poll_again: bool,
 }

@@ -39,7 +39,8 @@ struct PolledManager<S> {
 }
 
 impl<S> ClientEngine<S> {
-    /// Creates an engine without request managers, and its handle. All random decisions depend on `seed`.
+    /// Creates an engine without request managers, and its handle. All random decisions depend on
+    /// `seed`.
     pub fn without_managers(
         config: &ClientConfig,
         topics: MetadataTopics,
@@ -68,7 +69,8 @@ impl<S> ClientEngine<S> {
         self
     }
 
-    /// Selects the metrics, and adds the telemetry as the last manager. `probe` adds current values to each snapshot.
+    /// Selects the metrics, and adds the telemetry as the last manager. `probe` adds current values
+    /// to each snapshot.
     pub(crate) fn with_metrics(
         self,
         role: MetricsRole,
@@ -83,7 +85,8 @@ impl<S> ClientEngine<S> {
         }
     }
 
-    /// Sets whether requests in flight still wait for a broker that has left the metadata (behaviour connections_17).
+    /// Sets whether requests in flight still wait for a broker that has left the metadata
+    /// (behaviour connections_17).
     pub(crate) fn set_awaits_removed_brokers(&mut self, awaits: bool) {
         self.client.network.awaits_removed_brokers = awaits;
     }
@@ -109,13 +112,15 @@ impl<S> ClientEngine<S> {
             return None;
         };
         self.client.set_caller(u8::try_from(place).unwrap_or(u8::MAX));
-        let mut turn = Turn { state: &mut self.state, client: &mut self.client, now, poll_again: false };
+        let mut turn =
+            Turn { state: &mut self.state, client: &mut self.client, now, poll_again: false };
         let returned = call(manager, &mut turn);
         self.poll_again |= turn.poll_again;
         Some(returned)
     }
 
-    /// Passes all new events to the request managers, until there are no more. Returns true if a manager got a response or new metadata.
+    /// Passes all new events to the request managers, until there are no more. Returns true if a
+    /// manager got a response or new metadata.
     fn dispatch_events(&mut self, now: Instant) -> bool {
         let mut any = false;
         loop {
@@ -134,7 +139,9 @@ impl<S> ClientEngine<S> {
             if let Some(change) = self.client.metadata.take_change() {
                 any = true;
                 for place in 0..self.managers.len() {
-                    self.call(place, now, |polled, turn| polled.manager.handle_metadata(&change, turn));
+                    self.call(place, now, |polled, turn| {
+                        polled.manager.handle_metadata(&change, turn)
+                    });
                 }
             }
             if !self.client.has_pending_results() {
@@ -150,13 +157,18 @@ impl<S> ClientEngine<S> {
         }
     }
 
-    /// Ends the client after `close` was called, when all managers are done or the deadline has passed.
+    /// Ends the client after `close` was called, when all managers are done or the deadline has
+    /// passed.
     fn try_to_close(&mut self, now: Instant) {
         let Some(deadline) = self.handle.close_at() else { return };
-        let is_done = (0..self.managers.len())
-            .all(|place| self.call(place, now, |polled, turn| polled.manager.close(turn)) != Some(false));
-        self.close_at =
-            if is_done { deadline.min(self.client.network.may_lose_writes_until()) } else { deadline };
+        let is_done = (0..self.managers.len()).all(|place| {
+            self.call(place, now, |polled, turn| polled.manager.close(turn)) != Some(false)
+        });
+        self.close_at = if is_done {
+            deadline.min(self.client.network.may_lose_writes_until())
+        } else {
+            deadline
+        };
         if now < self.close_at {
             return;
         }
@@ -197,8 +209,8 @@ impl<S: Send> Engine for ClientEngine<S> {
         }
         loop {
             self.poll_managers(now);
-            // A manager may have started new work. Do it in this turn, because the next one can be much later. The loop ends, because each
-            // request that cannot be sent ends here.
+            // A manager may have started new work. Do it in this turn, because the next one can be
+            // much later. The loop ends, because each request that cannot be sent ends here.
             if !self.dispatch_events(now) && !self.poll_again {
                 break;
             }

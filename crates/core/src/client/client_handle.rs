@@ -46,7 +46,8 @@ impl ClientHandle {
         }
     }
 
-    /// Passes the [warnings](crate::warnings) of the client to `observer` instead of the log. Only the first call has an effect.
+    /// Passes the [warnings](crate::warnings) of the client to `observer` instead of the log. Only
+    /// the first call has an effect.
     pub fn observe_warnings(&self, observer: WarningObserver) {
         self.warning_observer.set(observer);
     }
@@ -66,7 +67,8 @@ impl ClientHandle {
         &self.signal
     }
 
-    /// Awaits `future` until `deadline`, by the driver's clock. Returns `None` after the deadline. Works with any async runtime.
+    /// Awaits `future` until `deadline`, by the driver's clock. Returns `None` after the deadline.
+    /// Works with any async runtime.
     ///
     /// The future must end when the client ends, because the timeout does not work after that.
     pub async fn until<F: Future>(&self, deadline: Instant, future: F) -> Option<F::Output> {
@@ -102,7 +104,8 @@ impl ClientHandle {
     }
 }
 
-/// The timeouts of all waiting callers. The driver checks them, so that callers do not need a timer of their runtime.
+/// The timeouts of all waiting callers. The driver checks them, so that callers do not need a timer
+/// of their runtime.
 ///
 /// Their number is not limited, because each one is a task or thread of the application.
 #[derive(Debug)]
@@ -156,7 +159,8 @@ impl CallerTimeouts {
 
     /// Returns true if the first deadline is earlier than before.
     fn note_next(&self, waiting: &Waiting) -> bool {
-        let next = waiting.callers.first_key_value().map_or(Instant::FAR_FUTURE, |((at, _), _)| *at);
+        let next =
+            waiting.callers.first_key_value().map_or(Instant::FAR_FUTURE, |((at, _), _)| *at);
         next.as_nanos() < self.next_at.swap(next.as_nanos(), Ordering::AcqRel)
     }
 

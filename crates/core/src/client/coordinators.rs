@@ -39,7 +39,8 @@ enum Lookup {
 pub(super) struct Coordinators {
     lookups: BTreeMap<CoordinatorKey, Lookup>,
     any_wanted: bool,
-    /// The lookups that keep failing. A streak outlasts its request, which ends at the deadline of the request that needs the coordinator.
+    /// The lookups that keep failing. A streak outlasts its request, which ends at the deadline of
+    /// the request that needs the coordinator.
     streaks: BTreeMap<CoordinatorKey, FailureStreak>,
     /// The brokers that have named a coordinator that does not work.
     stale_sources: BTreeSet<NodeId>,
@@ -48,8 +49,8 @@ pub(super) struct Coordinators {
 }
 
 impl Coordinators {
-    /// Returns the coordinator. If it is unknown, or was found longer ago than `max_age` says for it, starts a lookup
-    /// and returns `None`.
+    /// Returns the coordinator. If it is unknown, or was found longer ago than `max_age` says for
+    /// it, starts a lookup and returns `None`.
     pub(super) fn find(
         &mut self,
         key: &CoordinatorKey,
@@ -61,7 +62,9 @@ impl Coordinators {
             Some(Lookup::Found { node, at, .. }) if now < *at + max_age(*node) => {
                 return Some(*node);
             }
-            Some(Lookup::Found { node, source, .. }) if max_age(*node) <= UNRESPONSIVE_LOOKUP_INTERVAL => {
+            Some(Lookup::Found { node, source, .. })
+                if max_age(*node) <= UNRESPONSIVE_LOOKUP_INTERVAL =>
+            {
                 self.stale_sources.extend(*source);
             }
             Some(Lookup::Asked(_)) => return None,
@@ -84,7 +87,8 @@ impl Coordinators {
         }
     }
 
-    /// Like [`known`](Self::known), for the target of a request. `None` if that is not a coordinator.
+    /// Like [`known`](Self::known), for the target of a request. `None` if that is not a
+    /// coordinator.
     pub(super) fn known_for(&self, target: &Target) -> Option<NodeId> {
         match target {
             Target::Coordinator(key) => self.known(key),
@@ -150,13 +154,16 @@ impl Coordinators {
             self.streaks.remove(&key);
         }
         match found {
-            Some(node) => drop(self.lookups.insert(key.clone(), Lookup::Found { node, at: now, source })),
+            Some(node) => {
+                drop(self.lookups.insert(key.clone(), Lookup::Found { node, at: now, source }))
+            }
             None => drop(self.lookups.remove(&key)),
         }
         Some(key)
     }
 
-    /// Discards the known coordinator, and requires a lookup that starts after this call. The response to one that is in flight is ignored.
+    /// Discards the known coordinator, and requires a lookup that starts after this call. The
+    /// response to one that is in flight is ignored.
     pub(super) fn look_up_again(&mut self, key: &CoordinatorKey) {
         self.lookups.remove(key);
     }
@@ -171,7 +178,8 @@ impl Coordinators {
 
     /// Removes a coordinator because of the error that it has returned.
     pub(super) fn note_error(&mut self, key: &CoordinatorKey, code: ErrorCode) {
-        self.former_coordinators.extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
+        self.former_coordinators
+            .extend(self.known(key).filter(|_| code == ErrorCode::NOT_COORDINATOR));
         self.forget(key);
     }
 

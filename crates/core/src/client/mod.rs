@@ -1,10 +1,12 @@
 //! The core of all clients: metadata, connections, and the request managers.
 //!
-//! Kafka: `ConsumerNetworkThread` with `RequestManagers` and `NetworkClientDelegate`. Here, all clients use it.
+//! Kafka: `ConsumerNetworkThread` with `RequestManagers` and `NetworkClientDelegate`. Here, all
+//! clients use it.
 //!
-//! Start with [`ClientEngine`], the main loop. It passes events to its [`RequestManager`]s and polls them. They send requests with the
-//! [`ClientCore`], which finds the broker of a [`Target`], connects, retries, and returns a [`Completion`]. The application has a
-//! [`ClientHandle`]. Its calls reach a manager through a `CallQueue`, and their results return as a [`Pending`].
+//! Start with [`ClientEngine`], the main loop. It passes events to its [`RequestManager`]s and
+//! polls them. They send requests with the [`ClientCore`], which finds the broker of a [`Target`],
+//! connects, retries, and returns a [`Completion`]. The application has a [`ClientHandle`]. Its
+//! calls reach a manager through a `CallQueue`, and their results return as a [`Pending`].
 
 pub(crate) mod calls;
 mod client_core;

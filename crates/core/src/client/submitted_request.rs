@@ -1,4 +1,5 @@
-//! A request of a manager: its [`Target`], the [`UnsentRequest`], its state after it was submitted, and its [`Completion`].
+//! A request of a manager: its [`Target`], the [`UnsentRequest`], its state after it was submitted,
+//! and its [`Completion`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,14 +9,15 @@ use milena_protocol::ApiKey;
 
 use crate::cluster::{Cluster, NodeId, TopicPartition};
 use crate::network::{
-    Attempts, ClientResponse, Lane, NodeLane, OutboundRequest, RequestFailure, RequestToken, Response,
-    SharedRequest,
+    Attempts, ClientResponse, Lane, NodeLane, OutboundRequest, RequestFailure, RequestToken,
+    Response, SharedRequest,
 };
 use crate::requests::{CoordinatorKey, CoordinatorType};
 use crate::time::Instant;
 use crate::warnings::FailureStreak;
 
-/// The maximum number of brokers that get the same request at a time, if the first ones do not respond.
+/// The maximum number of brokers that get the same request at a time, if the first ones do not
+/// respond.
 const ATTEMPTS_MAX: usize = 3;
 
 /// A request for [`ClientCore::submit`](super::ClientCore::submit).
@@ -25,26 +27,30 @@ pub struct UnsentRequest {
     pub request: SharedRequest,
     /// When the request fails if there is no response.
     pub deadline: Instant,
-    /// How long the broker may intentionally delay the response. Only a longer silence counts as unresponsive.
+    /// How long the broker may intentionally delay the response. Only a longer silence counts as
+    /// unresponsive.
     pub may_wait: Duration,
     /// How long one attempt waits for its response. None means request.timeout.ms plus `may_wait`.
     pub timeout: Option<Duration>,
-    /// Whether to repeat the request after a lost connection or request.timeout.ms. Only for requests that the broker may process twice.
+    /// Whether to repeat the request after a lost connection or request.timeout.ms. Only for
+    /// requests that the broker may process twice.
     pub retries_lost: bool,
     /// The maximum number of retries before the deadline.
     pub max_retries: u32,
-    /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
-    /// timeout, because the broker's name now resolves to a different address.
+    /// Whether the broker may receive the request twice without harm. Only then may the client
+    /// close a silent connection before the timeout, because the broker's name now resolves to a
+    /// different address.
     pub may_repeat: bool,
     /// The connection to send it on.
     pub lane: Lane,
-    /// How long to wait for a response before the request is also sent to a second broker. The first response counts. Only for
-    /// [`Target::Any`].
+    /// How long to wait for a response before the request is also sent to a second broker. The
+    /// first response counts. Only for [`Target::Any`].
     pub hedge_after: Option<Duration>,
 }
 
 impl UnsentRequest {
-    /// Creates a request that is sent once. It fails at `deadline` if no broker was available. It may be repeated if it changes nothing.
+    /// Creates a request that is sent once. It fails at `deadline` if no broker was available. It
+    /// may be repeated if it changes nothing.
     pub fn new(request: impl OutboundRequest + Sync + 'static, deadline: Instant) -> Self {
         let request = SharedRequest(Arc::new(request));
         let may_repeat = is_read_only(request.api_key());
@@ -160,12 +166,18 @@ impl Target {
 
     /// The coordinator of a group of any type.
     pub fn group_coordinator(id: &str) -> Self {
-        Self::Coordinator(CoordinatorKey { coordinator_type: CoordinatorType::Group, id: id.into() })
+        Self::Coordinator(CoordinatorKey {
+            coordinator_type: CoordinatorType::Group,
+            id: id.into(),
+        })
     }
 
     /// The coordinator of a transactional id.
     pub fn transaction_coordinator(id: &str) -> Self {
-        Self::Coordinator(CoordinatorKey { coordinator_type: CoordinatorType::Transaction, id: id.into() })
+        Self::Coordinator(CoordinatorKey {
+            coordinator_type: CoordinatorType::Transaction,
+            id: id.into(),
+        })
     }
 
     /// The current node. `None` for any node, and if the metadata does not contain it.
@@ -220,7 +232,8 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// Whether the response was held back, and a lookup has since confirmed that its broker is the coordinator.
+    /// Whether the response was held back, and a lookup has since confirmed that its broker is the
+    /// coordinator.
     pub(crate) fn is_coordinator_confirmed(&self) -> bool {
         self.result.is_ok()
             && self.submitted.as_ref().is_some_and(|submitted| submitted.held_response.is_some())
@@ -245,7 +258,8 @@ mod tests {
 
     #[test]
     fn all_apis_that_describe_or_list_are_read_only() {
-        let reads = |api: &&ApiKey| api.name().contains("Describe") || api.name().starts_with("List");
+        let reads =
+            |api: &&ApiKey| api.name().contains("Describe") || api.name().starts_with("List");
         for api in ApiKey::ALL.iter().filter(reads) {
             assert!(is_read_only(*api), "{api}");
         }

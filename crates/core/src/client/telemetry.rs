@@ -1,6 +1,7 @@
 //! [`TelemetryManager`]: pushes the client's metrics to the brokers (KIP-714). Kafka: `ClientTelemetryReporter`.
 //!
-//! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above `debug`.
+//! Telemetry must not disturb the client: it opens and closes no connection, and logs nothing above
+//! `debug`.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,8 @@ use crate::time::Instant;
 
 /// The interval until a broker has sent a valid one.
 const DEFAULT_INTERVAL: Duration = Duration::from_mins(5);
-/// The pause after a subscription request that got no response. It is long, in case the request itself makes a proxy close the connection.
+/// The pause after a subscription request that got no response. It is long, in case the request
+/// itself makes a proxy close the connection.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The longest time by which the last push delays a close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -58,7 +60,8 @@ struct PushedTotals {
 pub(super) struct TelemetryManager {
     phase: TelemetryPhase,
     subscription: Arc<GetTelemetrySubscriptionsResponse>,
-    /// The counters at the last accepted push. A rejected push does not update them, so the next push includes its deltas.
+    /// The counters at the last accepted push. A rejected push does not update them, so the next
+    /// push includes its deltas.
     pushed: Arc<PushedTotals>,
     /// The connected brokers that accept telemetry.
     nodes: BTreeSet<NodeId>,
@@ -84,26 +87,32 @@ impl TelemetryManager {
     }
 
     fn interval(&self) -> Duration {
-        let millis = u64::try_from(self.subscription.push_interval_ms).ok().filter(|millis| *millis > 0);
+        let millis =
+            u64::try_from(self.subscription.push_interval_ms).ok().filter(|millis| *millis > 0);
         millis.map_or(DEFAULT_INTERVAL, Duration::from_millis)
     }
 
     /// Returns false if no connection takes the request now.
     fn send<S>(&mut self, request: impl Request, turn: &mut Turn<'_, S>) -> bool {
-        let is_usable =
-            |node: &NodeId| self.nodes.contains(node) && !turn.client.network.is_unresponsive(*node);
+        let is_usable = |node: &NodeId| {
+            self.nodes.contains(node) && !turn.client.network.is_unresponsive(*node)
+        };
         self.node = self.node.filter(is_usable).or_else(|| {
             self.nodes.iter().copied().filter(is_usable).min_by_key(|_| self.rng.random::<u32>())
         });
-        let request = ClientRequest { may_repeat: true, ..ClientRequest::new(request, self.request_timeout) };
-        self.node.is_some_and(|node| turn.client.send_beyond_limit(node, &request, turn.now).is_some())
+        let request =
+            ClientRequest { may_repeat: true, ..ClientRequest::new(request, self.request_timeout) };
+        self.node
+            .is_some_and(|node| turn.client.send_beyond_limit(node, &request, turn.now).is_some())
     }
 
     /// Takes the next step. Returns when the one after it is due.
     fn advance<S>(&mut self, turn: &mut Turn<'_, S>) -> Instant {
         let is_last = self.close_at.is_some();
         self.phase = match std::mem::replace(&mut self.phase, TelemetryPhase::Ended) {
-            TelemetryPhase::SubscribeAt(_) | TelemetryPhase::Subscribing if is_last => TelemetryPhase::Ended,
+            TelemetryPhase::SubscribeAt(_) | TelemetryPhase::Subscribing if is_last => {
+                TelemetryPhase::Ended
+            }
             TelemetryPhase::SubscribeAt(at) if turn.now >= at => {
                 let client_instance_id = self.subscription.client_instance_id;
                 match self.send(GetTelemetrySubscriptionsRequest { client_instance_id }, turn) {
@@ -129,7 +138,8 @@ impl TelemetryManager {
         match self.phase {
             TelemetryPhase::SubscribeAt(at) | TelemetryPhase::CollectAt(at) if turn.now < at => at,
             TelemetryPhase::Ended => Instant::FAR_FUTURE,
-            // A close may begin at the end of this turn, and a throttled connection causes no event.
+            // A close may begin at the end of this turn, and a throttled connection causes no
+            // event.
             _ => self.close_at.unwrap_or(turn.now + CLOSE_TIMEOUT),
         }
     }
@@ -157,7 +167,12 @@ impl TelemetryManager {
         TelemetryPhase::CollectAt(now + self.interval().mul_f64(self.rng.random_range(0.5..1.5)))
     }
 
-    fn handle_push(&mut self, code: ErrorCode, totals: PushedTotals, now: Instant) -> TelemetryPhase {
+    fn handle_push(
+        &mut self,
+        code: ErrorCode,
+        totals: PushedTotals,
+        now: Instant,
+    ) -> TelemetryPhase {
         tracing::debug!(%code, "a telemetry push has ended");
         match code {
             ErrorCode::NONE => self.pushed = Arc::new(totals),
@@ -178,18 +193,25 @@ impl<S> RequestManager<S> for TelemetryManager {
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, S>) {
         let now = turn.now;
-        self.phase = match (std::mem::replace(&mut self.phase, TelemetryPhase::Ended), completion.result) {
-            (TelemetryPhase::Subscribing, Ok(response)) => self.handle_subscription(&response, now),
-            (TelemetryPhase::Subscribing, Err(_)) => TelemetryPhase::SubscribeAt(now + RETRY_INTERVAL),
-            (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
-                let code = response.decode::<PushTelemetryRequest>().map(|response| response.error_code);
-                self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
-            }
-            (TelemetryPhase::Pushing { is_last: false, .. }, Err(_)) => {
-                TelemetryPhase::CollectAt(now + self.interval())
-            }
-            _ => TelemetryPhase::Ended,
-        };
+        self.phase =
+            match (std::mem::replace(&mut self.phase, TelemetryPhase::Ended), completion.result) {
+                (TelemetryPhase::Subscribing, Ok(response)) => {
+                    self.handle_subscription(&response, now)
+                }
+                (TelemetryPhase::Subscribing, Err(_)) => {
+                    TelemetryPhase::SubscribeAt(now + RETRY_INTERVAL)
+                }
+                (TelemetryPhase::Pushing { is_last: false, totals }, Ok(response)) => {
+                    let code = response
+                        .decode::<PushTelemetryRequest>()
+                        .map(|response| response.error_code);
+                    self.handle_push(code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR), totals, now)
+                }
+                (TelemetryPhase::Pushing { is_last: false, .. }, Err(_)) => {
+                    TelemetryPhase::CollectAt(now + self.interval())
+                }
+                _ => TelemetryPhase::Ended,
+            };
     }
 
     fn handle_node(&mut self, change: &NodeStateChange, turn: &mut Turn<'_, S>) {
@@ -197,7 +219,9 @@ impl<S> RequestManager<S> for TelemetryManager {
             return;
         }
         let versions = turn.client.network.api_versions(change.node);
-        if versions.is_some_and(|versions| versions.versions(ApiKey::GetTelemetrySubscriptions).is_some()) {
+        if versions
+            .is_some_and(|versions| versions.versions(ApiKey::GetTelemetrySubscriptions).is_some())
+        {
             self.nodes.insert(change.node.id);
         } else {
             self.nodes.remove(&change.node.id);
@@ -212,7 +236,9 @@ impl<S> RequestManager<S> for TelemetryManager {
 
     /// Sends the last push.
     fn close(&mut self, turn: &mut Turn<'_, S>) -> bool {
-        if self.nodes.is_empty() || turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
+        if self.nodes.is_empty()
+            || turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT)
+        {
             return true;
         }
         self.advance(turn);
@@ -240,7 +266,8 @@ impl CollectionJob {
         if self.subscription.delta_temporality && metric.kind == MetricKind::Counter {
             let (key, total) = ((name, metric.labels.clone()), metric.value);
             // The counters of a topic start again after a long pause.
-            metric.value -= self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
+            metric.value -=
+                self.pushed.values.get(&key).filter(|pushed| **pushed <= total).unwrap_or(&0.0);
             self.totals.values.insert(key, total);
         }
         Some(metric)
@@ -250,15 +277,22 @@ impl CollectionJob {
 impl Job for CollectionJob {
     fn run(&mut self) {
         let (is_delta, now) = (self.subscription.delta_temporality, self.totals.at);
-        let metrics =
-            self.metrics.snapshot(now).into_iter().filter_map(|metric| self.select(metric)).collect();
+        let metrics = self
+            .metrics
+            .snapshot(now)
+            .into_iter()
+            .filter_map(|metric| self.select(metric))
+            .collect();
         let resource = self.metrics.lock().resource.clone();
-        let start_time = self.metrics.unix_nanos(if is_delta { self.pushed.at } else { Instant::ORIGIN });
-        let header = PayloadHeader { resource, is_delta, start_time, time: self.metrics.unix_nanos(now) };
+        let start_time =
+            self.metrics.unix_nanos(if is_delta { self.pushed.at } else { Instant::ORIGIN });
+        let header =
+            PayloadHeader { resource, is_delta, start_time, time: self.metrics.unix_nanos(now) };
         let payload = otlp::encode(&metrics, &header);
         let compressed = self.subscription.accepted_compression_types.iter().find_map(|id| {
             let mut compressed = Vec::new();
-            compress(Compression::from_id((*id).into()).ok()?, None, &payload, &mut compressed).ok()?;
+            compress(Compression::from_id((*id).into()).ok()?, None, &payload, &mut compressed)
+                .ok()?;
             Some((*id, compressed))
         });
         let (compression_type, payload) = compressed.unwrap_or((0, payload));

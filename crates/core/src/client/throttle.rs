@@ -1,4 +1,5 @@
-//! throttle_time_ms: the time without further requests that a broker demands because of a quota (KIP-219).
+//! throttle_time_ms: the time without further requests that a broker demands because of a quota
+//! (KIP-219).
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use milena_protocol::messages::{
 
 use crate::network::Response;
 
-/// The throttle time in a response. Most responses start with this field, so the rest is not decoded.
+/// The throttle time in a response. Most responses start with this field, so the rest is not
+/// decoded.
 pub(super) fn throttle_time(api: ApiKey, response: &Response) -> Duration {
     if first_version(api).is_none_or(|first| response.version < first) {
         return Duration::ZERO;
@@ -28,14 +30,16 @@ pub(super) fn throttle_time(api: ApiKey, response: &Response) -> Duration {
         ApiKey::RenewDelegationToken => {
             response.decode::<RenewDelegationTokenRequest>().map(|body| body.throttle_time_ms)
         }
-        ApiKey::OffsetDelete => response.decode::<OffsetDeleteRequest>().map(|body| body.throttle_time_ms),
+        ApiKey::OffsetDelete => {
+            response.decode::<OffsetDeleteRequest>().map(|body| body.throttle_time_ms)
+        }
         _ => response.decoder().i32("throttle_time_ms"),
     };
     Duration::from_millis(u64::try_from(millis.unwrap_or(0)).unwrap_or(0))
 }
 
-/// The first version in which the client itself must pause. Before it, the broker delayed the response.
-/// Kafka: `AbstractResponse.shouldClientThrottle`.
+/// The first version in which the client itself must pause. Before it, the broker delayed the
+/// response. Kafka: `AbstractResponse.shouldClientThrottle`.
 const fn first_version(api: ApiKey) -> Option<i16> {
     match api {
         ApiKey::Fetch => Some(8),

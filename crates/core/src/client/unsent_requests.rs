@@ -1,4 +1,5 @@
-//! Submitted requests: the client finds the right broker, connects to it, sends the request, and retries.
+//! Submitted requests: the client finds the right broker, connects to it, sends the request, and
+//! retries.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -25,8 +26,8 @@ use crate::warnings::{Activity, FailureStreak, Warnings};
 /// The minimum time between two attempts to find a broker for a request that is due.
 const ROUTE_RETRY_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// The interval for looking up a coordinator that delays its response. A JoinGroup can legitimately wait for minutes, so silence alone does
-/// not reveal that the coordinator is dead.
+/// The interval for looking up a coordinator that delays its response. A JoinGroup can legitimately
+/// wait for minutes, so silence alone does not reveal that the coordinator is dead.
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Where a request can be sent now.
@@ -92,7 +93,8 @@ impl UnsentRequests {
             held_response: None,
         };
         self.requests.insert(token, submitted);
-        // Request another turn, because a closing manager may submit the request at the end of this one.
+        // Request another turn, because a closing manager may submit the request at the end of this
+        // one.
         self.wake_at = now;
     }
 
@@ -106,7 +108,9 @@ impl UnsentRequests {
         now: Instant,
     ) {
         match &submitted.target {
-            Target::Coordinator(key) if code.is_stale_coordinator() => coordinators.note_error(key, code),
+            Target::Coordinator(key) if code.is_stale_coordinator() => {
+                coordinators.note_error(key, code)
+            }
             target if code.refreshes_metadata() => {
                 refresh_for(target, RefreshReason::Stale(code), metadata, now);
             }
@@ -116,14 +120,21 @@ impl UnsentRequests {
     }
 
     /// Repeats a request after the backoff.
-    pub(super) fn retry_later(&mut self, mut submitted: SubmittedRequest, error: &str, now: Instant) {
+    pub(super) fn retry_later(
+        &mut self,
+        mut submitted: SubmittedRequest,
+        error: &str,
+        now: Instant,
+    ) {
         self.back_off(&mut submitted, error, now);
         self.requests.insert(submitted.token, submitted);
     }
 
     /// Appends a sentence to the last error of a request.
     pub(super) fn add_advice(&mut self, token: RequestToken, advice: &str) {
-        if let Some(SubmittedRequest { last_error: Some(error), .. }) = self.requests.get_mut(&token) {
+        if let Some(SubmittedRequest { last_error: Some(error), .. }) =
+            self.requests.get_mut(&token)
+        {
             *error = format!("{}. {advice}", error.trim_end_matches('.')).into();
         }
     }
@@ -164,7 +175,8 @@ impl UnsentRequests {
         }
         self.release_confirmed_responses(coordinators);
         let mut requests = std::mem::take(&mut self.requests);
-        let is_late = |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
+        let is_late =
+            |_: &RequestToken, submitted: &mut SubmittedRequest| now >= submitted.request.deadline;
         let late: Vec<_> = requests.extract_if(.., is_late).collect();
         for (_, submitted) in late {
             self.time_out(submitted, metadata, network, coordinators, now);
@@ -176,7 +188,9 @@ impl UnsentRequests {
             report_error(submitted, coordinators, &mut network.warnings, now);
             match watch_coordinator(submitted, network, coordinators, now) {
                 Ok(watch_at) => self.wake_at = self.wake_at.min(watch_at),
-                Err(former) => stranded.extend(submitted.attempts.tokens().map(|token| (token, former))),
+                Err(former) => {
+                    stranded.extend(submitted.attempts.tokens().map(|token| (token, former)))
+                }
             }
         }
         let waiting = requests.values().filter(|submitted| submitted.attempts.is_empty()).count();
@@ -186,19 +200,21 @@ impl UnsentRequests {
         self.requests = requests;
         for (token, former) in stranded {
             let reason = "another broker is the coordinator now".into();
-            let failure = RequestFailure::Disconnected { node_address: network.address(former), reason };
+            let failure =
+                RequestFailure::Disconnected { node_address: network.address(former), reason };
             self.end_attempt(token, former.into(), Err(failure), now);
             self.wake_at = now;
         }
     }
 
-    /// Completes the requests whose held response has come from the broker that the new lookup has named.
+    /// Completes the requests whose held response has come from the broker that the new lookup has
+    /// named.
     fn release_confirmed_responses(&mut self, coordinators: &Coordinators) {
-        let is_confirmed = |_: &RequestToken, submitted: &mut SubmittedRequest| match &submitted.held_response
-        {
-            Some((node, _)) => coordinators.known_for(&submitted.target) == Some(node.id),
-            None => false,
-        };
+        let is_confirmed =
+            |_: &RequestToken, submitted: &mut SubmittedRequest| match &submitted.held_response {
+                Some((node, _)) => coordinators.known_for(&submitted.target) == Some(node.id),
+                None => false,
+            };
         let confirmed: Vec<_> = self.requests.extract_if(.., is_confirmed).collect();
         for (_, submitted) in confirmed {
             if let Some((node, response)) = submitted.held_response.clone() {
@@ -251,7 +267,8 @@ impl UnsentRequests {
         };
         submitted.attempts.remove(token);
         match result {
-            // The same request is in flight to another broker: wait for that instead of the backoff.
+            // The same request is in flight to another broker: wait for that instead of the
+            // backoff.
             Err(failure)
                 if is_lost(&failure)
                     && ((submitted.request.retries_lost && submitted.can_retry())
@@ -295,7 +312,12 @@ impl UnsentRequests {
         self.forget_attempts(&submitted);
         submitted.attempts = Attempts::default();
         let token = submitted.token;
-        self.ended.push_back(Completion { token, node, result, submitted: Some(Box::new(submitted)) });
+        self.ended.push_back(Completion {
+            token,
+            node,
+            result,
+            submitted: Some(Box::new(submitted)),
+        });
     }
 
     fn back_off(&mut self, submitted: &mut SubmittedRequest, error: &str, now: Instant) {
@@ -323,7 +345,8 @@ impl UnsentRequests {
         self.end(submitted, node, Err(failure));
     }
 
-    /// Sends a request if its broker is available. Returns when to try again, if no event comes before.
+    /// Sends a request if its broker is available. Returns when to try again, if no event comes
+    /// before.
     fn advance(
         &mut self,
         submitted: &mut SubmittedRequest,
@@ -349,10 +372,13 @@ impl UnsentRequests {
             return network.poll_delay(lane, now);
         }
         submitted.unroutable_at = None;
-        let UnsentRequest { request, may_wait, may_repeat, timeout, .. } = submitted.request.clone();
+        let UnsentRequest { request, may_wait, may_repeat, timeout, .. } =
+            submitted.request.clone();
         let timeout = timeout.unwrap_or(self.request_timeout + may_wait);
-        let request = ClientRequest { may_wait, may_repeat, ..ClientRequest::new(request, timeout) };
-        // A broker with too many requests in flight will respond to one of them, which triggers another attempt.
+        let request =
+            ClientRequest { may_wait, may_repeat, ..ClientRequest::new(request, timeout) };
+        // A broker with too many requests in flight will respond to one of them, which triggers
+        // another attempt.
         let Ok(token) = network.send(lane, RequestOwner::Submitted, request, now) else {
             return Instant::FAR_FUTURE;
         };
@@ -388,15 +414,16 @@ pub(super) fn wait_reason_of(
         .or_else(|| metadata.last_failure().cloned())
 }
 
-/// Reports a new error of a request that nothing else would report. A request with a deadline ends with its last error instead, and its
-/// manager either returns that or reports it.
+/// Reports a new error of a request that nothing else would report. A request with a deadline ends
+/// with its last error instead, and its manager either returns that or reports it.
 fn report_error(
     submitted: &mut SubmittedRequest,
     coordinators: &mut Coordinators,
     warnings: &mut Warnings,
     now: Instant,
 ) {
-    let SubmittedRequest { token, target, request, last_error, has_new_error, streak, .. } = submitted;
+    let SubmittedRequest { token, target, request, last_error, has_new_error, streak, .. } =
+        submitted;
     let (true, Some(cause)) = (std::mem::take(has_new_error), last_error) else { return };
     if token.owner == RequestOwner::Coordinators {
         coordinators.report_failure(*token, cause, warnings, now);
@@ -414,14 +441,17 @@ fn route(
     now: Instant,
 ) -> Route {
     if let Target::Coordinator(key) = &submitted.target {
-        let is_known = |node: &NodeId| metadata.cluster().node(*node).is_some() || network.is_unlisted(*node);
-        // Another broker may have taken over from one that has left the cluster, is silent or cannot be reached.
+        let is_known =
+            |node: &NodeId| metadata.cluster().node(*node).is_some() || network.is_unlisted(*node);
+        // Another broker may have taken over from one that has left the cluster, is silent or
+        // cannot be reached.
         let is_unresponsive = |node: NodeId| {
             !is_known(&node)
                 || network.is_unresponsive_for((node, submitted.request.lane).into())
                 || network.unavailability(node, now).is_some()
         };
-        let max_age = |node| if is_unresponsive(node) { UNRESPONSIVE_LOOKUP_INTERVAL } else { Duration::MAX };
+        let max_age =
+            |node| if is_unresponsive(node) { UNRESPONSIVE_LOOKUP_INTERVAL } else { Duration::MAX };
         let found = coordinators.find(key, max_age, submitted.request.deadline, now);
         // The result of the lookup triggers another attempt.
         return found.map_or(Route::Wait(Instant::FAR_FUTURE), |node| {
@@ -451,8 +481,8 @@ fn watch_coordinator(
 ) -> Result<Instant, NodeId> {
     let Target::Coordinator(key) = &submitted.target else { return Ok(Instant::FAR_FUTURE) };
     let asked = submitted.attempts.last_node();
-    let is_unresponsive =
-        asked.is_some_and(|asked| network.is_unresponsive_for((asked, submitted.request.lane).into()));
+    let is_unresponsive = asked
+        .is_some_and(|asked| network.is_unresponsive_for((asked, submitted.request.lane).into()));
     if !is_unresponsive && now < submitted.submitted_at + WATCH_INTERVAL {
         return Ok(coordinators.next_check_at(key, now));
     }
@@ -480,7 +510,9 @@ fn demand_route(submitted: &mut SubmittedRequest, metadata: &mut Metadata, now: 
 /// Requests the metadata of a target.
 fn refresh_for(target: &Target, reason: RefreshReason, metadata: &mut Metadata, now: Instant) {
     match target {
-        Target::Leader { topic, .. } if reason == RefreshReason::Missing => metadata.add_topic(topic, now),
+        Target::Leader { topic, .. } if reason == RefreshReason::Missing => {
+            metadata.add_topic(topic, now)
+        }
         _ => drop(metadata.request_update(reason)),
     }
 }

@@ -1,6 +1,8 @@
-//! An immutable snapshot of the cluster's brokers, topics and partitions (Kafka: `Cluster`, `MetadataSnapshot`).
+//! An immutable snapshot of the cluster's brokers, topics and partitions (Kafka: `Cluster`,
+//! `MetadataSnapshot`).
 //!
-//! `Metadata` builds each snapshot from the previous one and a metadata response. Both share the topics that did not change.
+//! `Metadata` builds each snapshot from the previous one and a metadata response. Both share the
+//! topics that did not change.
 
 mod topic;
 mod topic_map;
@@ -18,7 +20,8 @@ use topic_map::TopicMap;
 use crate::sync::OnceLock;
 use crate::work;
 
-/// The id of a broker. Addresses from bootstrap.servers have negative ids (−1, −2, …), because their broker ids are not known yet.
+/// The id of a broker. Addresses from bootstrap.servers have negative ids (−1, −2, …), because
+/// their broker ids are not known yet.
 pub type NodeId = i32;
 
 /// The address of a broker.
@@ -50,14 +53,16 @@ pub struct Cluster {
     former_id: Option<Arc<str>>,
     nodes: BTreeMap<NodeId, Arc<Node>>,
     controller: Option<NodeId>,
-    /// The iteration order of this map is never visible, because [`Cluster::topics`] sorts the topics.
+    /// The iteration order of this map is never visible, because [`Cluster::topics`] sorts the
+    /// topics.
     topics: TopicMap<Arc<TopicInfo>>,
     unauthorized: BTreeSet<Arc<str>>,
     invalid: BTreeSet<Arc<str>>,
     indexes: OnceLock<Arc<Indexes>>,
 }
 
-/// Indexes over the topics. They are built at the first lookup, so that a snapshot without lookups costs nothing.
+/// Indexes over the topics. They are built at the first lookup, so that a snapshot without lookups
+/// costs nothing.
 #[derive(Debug, Default)]
 struct Indexes {
     by_name: Vec<Arc<TopicInfo>>,
@@ -105,7 +110,8 @@ impl Cluster {
         self.id.as_ref()
     }
 
-    /// The cluster id that all nodes must have, even during a rebootstrap. `None` until a broker has sent one.
+    /// The cluster id that all nodes must have, even during a rebootstrap. `None` until a broker
+    /// has sent one.
     pub(crate) fn expected_id(&self) -> Option<&Arc<str>> {
         self.id.as_ref().or(self.former_id.as_ref())
     }
@@ -182,7 +188,8 @@ impl Cluster {
         self.topic_by_id(id).map(|topic| &topic.name)
     }
 
-    /// The id of the topic with this name. `None` if the broker uses a Metadata version below 10, which has no topic ids.
+    /// The id of the topic with this name. `None` if the broker uses a Metadata version below 10,
+    /// which has no topic ids.
     pub fn topic_id(&self, name: &str) -> Option<Uuid> {
         self.topic(name).map(|topic| topic.id).filter(|id| *id != Uuid::ZERO)
     }
@@ -252,7 +259,8 @@ impl Cluster {
     /// Removes the topics for which `keep` returns false.
     pub(crate) fn retain_topics(&mut self, mut keep: impl FnMut(&TopicInfo) -> bool) {
         work::count(self.topics.len());
-        let refused = self.topics.values().filter(|topic| !keep(topic)).map(|topic| Arc::clone(&topic.name));
+        let refused =
+            self.topics.values().filter(|topic| !keep(topic)).map(|topic| Arc::clone(&topic.name));
         for name in refused.collect::<Vec<_>>() {
             self.topics.remove(&name);
             self.indexes = OnceLock::new();

@@ -13,7 +13,8 @@ use crate::sync::{AtomicU64, OnceLock, Ordering};
 use crate::time::Instant;
 use crate::work;
 
-/// A topic use is recorded only once per second, so that the threads of a producer do not write to the same cache line for each record.
+/// A topic use is recorded only once per second, so that the threads of a producer do not write to
+/// the same cache line for each record.
 const TOUCH_RESOLUTION_NANOS: u64 = 1_000_000_000;
 
 /// A topic.
@@ -21,22 +22,31 @@ const TOUCH_RESOLUTION_NANOS: u64 = 1_000_000_000;
 pub struct TopicInfo {
     /// The name.
     pub name: Arc<str>,
-    /// The topic id. It changes when the topic is deleted and recreated. Zero for brokers before Metadata version 10 (KIP-516).
+    /// The topic id. It changes when the topic is deleted and recreated. Zero for brokers before
+    /// Metadata version 10 (KIP-516).
     pub id: Uuid,
     /// True for Kafka's own topics, such as `__consumer_offsets`.
     pub is_internal: bool,
-    /// The partitions, by number. A partition that no response contained has no leader and no replicas.
+    /// The partitions, by number. A partition that no response contained has no leader and no
+    /// replicas.
     pub partitions: Vec<PartitionInfo>,
     /// The partitions with a leader, in ascending order.
     pub available: Vec<i32>,
-    /// When the topic was last used, in nanoseconds of the driver's clock. Shared by all snapshots of the topic.
+    /// When the topic was last used, in nanoseconds of the driver's clock. Shared by all snapshots
+    /// of the topic.
     last_used: Arc<AtomicU64>,
-    /// Data of the client for this topic, for example the queues of the producer. It saves a lookup by name for each record.
+    /// Data of the client for this topic, for example the queues of the producer. It saves a lookup
+    /// by name for each record.
     pub(crate) client_state: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
 impl TopicInfo {
-    pub(crate) fn new(name: Arc<str>, id: Uuid, is_internal: bool, partitions: Vec<PartitionInfo>) -> Self {
+    pub(crate) fn new(
+        name: Arc<str>,
+        id: Uuid,
+        is_internal: bool,
+        partitions: Vec<PartitionInfo>,
+    ) -> Self {
         let mut topic = Self {
             name,
             id,
@@ -56,7 +66,8 @@ impl TopicInfo {
         self
     }
 
-    /// Whether the topic's time of last use is stored in this shared cell. A topic that expires and is then used again gets a new cell.
+    /// Whether the topic's time of last use is stored in this shared cell. A topic that expires and
+    /// is then used again gets a new cell.
     pub(crate) fn is_used_at(&self, last_used: &Arc<AtomicU64>) -> bool {
         Arc::ptr_eq(&self.last_used, last_used)
     }
@@ -65,10 +76,12 @@ impl TopicInfo {
     pub(crate) fn index_available(&mut self) {
         work::count(self.partitions.len());
         self.available.clear();
-        self.available.extend(self.partitions.iter().filter(|p| p.leader.is_some()).map(|p| p.partition));
+        self.available
+            .extend(self.partitions.iter().filter(|p| p.leader.is_some()).map(|p| p.partition));
     }
 
-    /// Changes the leader of one partition. Does not read the others, because a dead broker may have led thousands of partitions.
+    /// Changes the leader of one partition. Does not read the others, because a dead broker may
+    /// have led thousands of partitions.
     pub(crate) fn set_leader(&mut self, partition: i32, leader: Option<NodeId>, epoch: i32) {
         let Some(known) = self.partition_mut(partition) else {
             return bug!("{}-{partition} gets a leader, but is not known", self.name);
@@ -108,7 +121,9 @@ impl TopicInfo {
 
     /// Whether both snapshots are equal, except for the time of the last use.
     pub(crate) fn says_the_same(&self, other: &Self) -> bool {
-        self.id == other.id && self.is_internal == other.is_internal && self.partitions == other.partitions
+        self.id == other.id
+            && self.is_internal == other.is_internal
+            && self.partitions == other.partitions
     }
 }
 
@@ -130,7 +145,8 @@ pub struct PartitionInfo {
     pub partition: i32,
     /// The leader. `None` during an election, or if the leader is not in the list of brokers.
     pub leader: Option<NodeId>,
-    /// The leader epoch. `None` for brokers before Metadata version 9, whose epochs are not reliable.
+    /// The leader epoch. `None` for brokers before Metadata version 9, whose epochs are not
+    /// reliable.
     pub leader_epoch: Option<i32>,
     /// The brokers with a replica.
     pub replicas: Arc<[NodeId]>,
@@ -141,7 +157,8 @@ pub struct PartitionInfo {
 }
 
 impl PartitionInfo {
-    /// A partition without any information. It exists because the response has partitions with higher numbers.
+    /// A partition without any information. It exists because the response has partitions with
+    /// higher numbers.
     pub(crate) fn unknown(topic: Arc<str>, partition: i32) -> Self {
         let none: Arc<[NodeId]> = Arc::from([]);
         Self {
@@ -181,7 +198,8 @@ impl fmt::Display for TopicPartition {
 /// A string that can be passed as the name of a topic, such as a `&str`, a `String` or a `&String`.
 ///
 /// An `Arc<str>`, such as the topic of a consumed record, is shared. All other strings are copied.
-// `Into<Arc<str>>` would refuse a `&String`, and `AsRef<str>` would copy an `Arc<str>` for each record.
+// `Into<Arc<str>>` would refuse a `&String`, and `AsRef<str>` would copy an `Arc<str>` for each
+// record.
 pub trait IntoTopicName {
     /// Returns the name as a shared string.
     fn into_topic_name(self) -> Arc<str>;

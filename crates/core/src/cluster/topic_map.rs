@@ -7,13 +7,15 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-/// The number of shards. More shards make a change cheaper, because it copies one shard, but a copy of the map more expensive.
+/// The number of shards. More shards make a change cheaper, because it copies one shard, but a copy
+/// of the map more expensive.
 const SHARDS: usize = 256;
 
 /// A part of the map.
 type Shard<V> = HashTable<(Arc<str>, V)>;
 
-/// A map by topic name. Copying it is cheap, and the cost of a change to a copy does not depend on the number of topics.
+/// A map by topic name. Copying it is cheap, and the cost of a change to a copy does not depend on
+/// the number of topics.
 ///
 /// The iteration order depends on hashes.
 #[derive(Clone, Debug)]
@@ -41,7 +43,8 @@ impl<V: Clone> TopicMap<V> {
         found.map(|(_, value)| value)
     }
 
-    /// The value of a topic, for changing it. If another copy shares the shard, the shard is copied first.
+    /// The value of a topic, for changing it. If another copy shares the shard, the shard is copied
+    /// first.
     pub(super) fn get_mut(&mut self, topic: &str) -> Option<&mut V> {
         // Check first, to avoid copying the shard unnecessarily.
         self.get(topic)?;

@@ -10,17 +10,20 @@ use milena_settings::{ConfigType, SecurityProtocol, ValueForm as _, settings};
 
 use super::error::ConfigError;
 
-/// Selects which client to imitate in cases where Kafka clients behave differently and no standard setting controls the behaviour.
+/// Selects which client to imitate in cases where Kafka clients behave differently and no standard
+/// setting controls the behaviour.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compatibility {
-    /// Milena's own behaviour. This is the only mode in which a request can grow beyond the default max.request.size.
+    /// Milena's own behaviour. This is the only mode in which a request can grow beyond the default
+    /// max.request.size.
     Native,
-    /// Imitates Java's client, for comparisons in tests. Slow requests are not also sent to a second broker, and in-flight batches keep
-    /// waiting for the old leader after a leader change.
+    /// Imitates Java's client, for comparisons in tests. Slow requests are not also sent to a
+    /// second broker, and in-flight batches keep waiting for the old leader after a leader change.
     Java,
-    /// For the rdkafka package. A batch that is too large is not split if later batches can overtake its pieces, and a producer goes on
-    /// after an abort if its transactional.id has expired.
+    /// For the rdkafka package. A batch that is too large is not split if later batches can
+    /// overtake its pieces, and a producer goes on after an abort if its transactional.id has
+    /// expired.
     Librdkafka,
 }
 
@@ -38,9 +41,11 @@ settings! {
     "bootstrap.servers" bootstrap: Vec<(String, u16)> = Vec::new(), BOOTSTRAP;
     /// The name of the client in the logs, metrics and quotas of brokers.
     "client.id" client_id: String = "milena".to_owned(), TEXT;
-    /// Whether connections have TLS and a login: `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT` or `SASL_SSL`.
+    /// Whether connections have TLS and a login: `PLAINTEXT`, `SSL`, `SASL_PLAINTEXT` or
+    /// `SASL_SSL`.
     "security.protocol" security_protocol: SecurityProtocol = SecurityProtocol::Plaintext, SecurityProtocol::FORM;
-    /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `AWS_MSK_IAM` or `GSSAPI`.
+    /// The mechanism of the login: `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`,
+    /// `AWS_MSK_IAM` or `GSSAPI`.
     "sasl.mechanism" sasl_mechanism: String = "GSSAPI".to_owned(), TEXT;
     /// If a request has no response after this time, the client closes the connection.
     "request.timeout.ms" request_timeout: Duration = Duration::from_secs(30), millis(0..);
@@ -64,40 +69,50 @@ settings! {
     "receive.buffer.bytes" receive_buffer: Option<u32> = None, socket_buffer();
     /// The metadata is refreshed at least this often.
     "metadata.max.age.ms" metadata_max_age: Duration = Duration::from_secs(300), millis(0..);
-    /// The producer forgets the metadata of a topic that it has not used for this time. Values below 5 s are treated as 5 s.
+    /// The producer forgets the metadata of a topic that it has not used for this time. Values
+    /// below 5 s are treated as 5 s.
     "metadata.max.idle.ms" metadata_max_idle: Duration = Duration::from_secs(300), millis(0..);
-    /// Whether the client starts again with bootstrap.servers if no known broker answers: `rebootstrap` or `none`.
+    /// Whether the client starts again with bootstrap.servers if no known broker answers:
+    /// `rebootstrap` or `none`.
     "metadata.recovery.strategy" rebootstrap: bool = true, RECOVERY_STRATEGY;
-    /// If the metadata could not be refreshed for this time, the client starts again with bootstrap.servers.
+    /// If the metadata could not be refreshed for this time, the client starts again with
+    /// bootstrap.servers.
     "metadata.recovery.rebootstrap.trigger.ms" rebootstrap_trigger: Duration = Duration::from_secs(300), millis(0..);
-    /// Whether to refuse a connection that leads to a different cluster or broker than expected. As in Kafka, the check is active only with
-    /// metadata.recovery.strategy=rebootstrap, which lets the client switch to a new cluster.
+    /// Whether to refuse a connection that leads to a different cluster or broker than expected. As
+    /// in Kafka, the check is active only with metadata.recovery.strategy=rebootstrap, which lets
+    /// the client switch to a new cluster.
     "metadata.cluster.check.enable" metadata_cluster_check: bool = true, BOOLEAN;
-    /// Whether a metadata request may create a missing topic. The default is `true` for a producer and `false` for a consumer.
+    /// Whether a metadata request may create a missing topic. The default is `true` for a producer
+    /// and `false` for a consumer.
     "allow.auto.create.topics" allow_auto_create_topics: Option<bool> = None, Optional(BOOLEAN, &[]);
     /// The maximum number of unanswered requests on one connection.
     "max.in.flight.requests.per.connection" max_in_flight: usize = 5, int(1..=INT_MAX);
-    /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default, all but the admin client do.
+    /// Whether the client pushes its metrics to brokers that ask for them (KIP-714). By default,
+    /// all but the admin client do.
     "enable.metrics.push" metrics_push: Option<bool> = None, Optional(BOOLEAN, &[]);
     /// The number of samples that rates, averages and maximums cover.
     "metrics.num.samples" metrics_samples: u32 = 2, int(1..=INT_MAX);
     /// The length of a sample.
     "metrics.sample.window.ms" metrics_sample_window: Duration = Duration::from_secs(30), millis(0..);
-    /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does not.
+    /// With `DEBUG` or `TRACE`, a consumer also has metrics of idle partitions. With `INFO` it does
+    /// not.
     "metrics.recording.level" has_debug_metrics: bool = false, RECORDING_LEVEL;
-    /// The minimum time without a response before a broker counts as unresponsive. The client waits longer if the broker is usually slow.
-    /// It then asks other brokers for new leaders, without failing any request. 0 disables this detection.
+    /// The minimum time without a response before a broker counts as unresponsive. The client waits
+    /// longer if the broker is usually slow. It then asks other brokers for new leaders, without
+    /// failing any request. 0 disables this detection.
     "milena.unresponsive.timeout.min.ms" unresponsive_timeout_min: Duration = Duration::from_millis(500), millis(0..);
-    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is added. A response may also have only
-    /// one array element for every 32 bytes of this limit. A million elements are always allowed.
+    /// The client closes the connection if a response is larger. For a consumer, fetch.max.bytes is
+    /// added. A response may also have only one array element for every 32 bytes of this limit. A
+    /// million elements are always allowed.
     "milena.response.max.bytes" max_response_size: usize = 100 << 20, int(1..=INT_MAX);
     /// Which addresses of a host the client uses: `any`, `v4` or `v6`.
     "milena.address.family" address_family: &'static str = "any", ADDRESS_FAMILY;
-    /// The addresses at which the client reaches brokers, for example through `ssh -L`, as a list of `advertised:port=reachable:port`. It
-    /// also applies to bootstrap.servers. TLS still checks the advertised name.
+    /// The addresses at which the client reaches brokers, for example through `ssh -L`, as a list
+    /// of `advertised:port=reachable:port`. It also applies to bootstrap.servers. TLS still checks
+    /// the advertised name.
     "milena.address.map" address_map: Vec<[(String, u16); 2]> = Vec::new(), ADDRESS_MAP;
-    /// A SOCKS5 proxy without a login, such as that of `ssh -D`, as `host:port`. All connections to brokers go through it, and it resolves
-    /// their names.
+    /// A SOCKS5 proxy without a login, such as that of `ssh -D`, as `host:port`. All connections to
+    /// brokers go through it, and it resolves their names.
     "milena.socks5.proxy" socks5_proxy: Option<(String, u16)> = None, SOCKS5_PROXY;
 }
 
@@ -111,9 +126,11 @@ const ADDRESS_MAP: Custom<Vec<[(String, u16); 2]>> = Custom {
     config_type: ConfigType::List,
     parse: |list| parse_address_map(list).ok(),
     format: |map| {
-        Vec::from_iter(map.iter().map(|entry| entry.each_ref().map(format_address).join("="))).join(",")
+        Vec::from_iter(map.iter().map(|entry| entry.each_ref().map(format_address).join("=")))
+            .join(",")
     },
-    expected: "a list such as `b1:9092=localhost:19092,b2:9092=localhost:19093`, with each advertised address once",
+    expected: "a list such as `b1:9092=localhost:19092,b2:9092=localhost:19093`, with each \
+        advertised address once",
 };
 const SOCKS5_PROXY: Custom<Option<(String, u16)>> = Custom {
     config_type: ConfigType::String,
@@ -124,10 +141,13 @@ const SOCKS5_PROXY: Custom<Option<(String, u16)>> = Custom {
 const MILLIS_OR_NEVER: Custom<Duration> = Custom {
     config_type: ConfigType::Long,
     parse: |text| if text == "-1" { Some(Duration::MAX) } else { millis(0..).parse(text) },
-    format: |time| if *time == Duration::MAX { "-1".to_owned() } else { time.as_millis().to_string() },
+    format: |time| {
+        if *time == Duration::MAX { "-1".to_owned() } else { time.as_millis().to_string() }
+    },
     expected: "a whole number of milliseconds, 0 or more",
 };
-const RECOVERY_STRATEGY: Choice<bool> = one_of(&[("rebootstrap", true), ("none", false)]).in_any_case();
+const RECOVERY_STRATEGY: Choice<bool> =
+    one_of(&[("rebootstrap", true), ("none", false)]).in_any_case();
 const RECORDING_LEVEL: Choice<bool> =
     one_of(&[("INFO", false), ("DEBUG", true), ("TRACE", true)]).in_any_case();
 const ADDRESS_FAMILY: Choice<&str> = one_of(&[("any", "any"), ("v4", "v4"), ("v6", "v6")]);
@@ -139,9 +159,11 @@ fn socket_buffer() -> Optional<Number> {
 
 /// Parses `host:port`. An IPv6 address needs brackets.
 pub(crate) fn parse_address(entry: &str) -> Option<(String, u16)> {
-    // Every error about a connection prints the host. So text that cannot be a host is refused here, because it may contain a secret, like
-    // `token@host:9092` or a connection string of Azure Event Hubs.
-    let is_host_character = |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
+    // Every error about a connection prints the host. So text that cannot be a host is refused
+    // here, because it may contain a secret, like `token@host:9092` or a connection string of Azure
+    // Event Hubs.
+    let is_host_character =
+        |c: char| c.is_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | '%');
     HostPort::parse(entry)
         .filter(|address| address.host.chars().all(is_host_character))
         .map(|HostPort { host, port }| (host.to_owned(), port))
@@ -165,7 +187,8 @@ pub(crate) fn parse_address_map(list: &str) -> Result<Vec<[(String, u16); 2]>, u
     Ok(map)
 }
 
-/// Parses `host:port`, which may follow `socks5://` or `socks5h://`. Any other scheme names a kind of proxy that would not understand us.
+/// Parses `host:port`, which may follow `socks5://` or `socks5h://`. Any other scheme names a kind
+/// of proxy that would not understand us.
 fn parse_proxy(text: &str) -> Option<(String, u16)> {
     match text.split_once("://") {
         None | Some(("socks5" | "socks5h", _)) => parse_address(text),

@@ -49,7 +49,8 @@ pub enum ConfigError {
     },
     /// The setting belongs to a share group, not to its consumers.
     #[error(
-        "`{key}` is not a setting of share consumers: the brokers store it for the group; use `milena configs alter -g GROUP`"
+        "`{key}` is not a setting of share consumers: the brokers store it for the group; use \
+         `milena configs alter -g GROUP`"
     )]
     StoredByBrokers {
         /// The key as given.

@@ -1,7 +1,8 @@
 //! The settings of the clients, with Kafka's names.
 //!
-//! Each setting is a row of [`ClientConfig`], [`ProducerConfig`] or another configuration, with its name, field, default and valid values.
-//! The [`catalog`](crate::catalog) collects these rows, and implements `set` for each configuration.
+//! Each setting is a row of [`ClientConfig`], [`ProducerConfig`] or another configuration, with its
+//! name, field, default and valid values. The [`catalog`](crate::catalog) collects these rows, and
+//! implements `set` for each configuration.
 
 mod client_config;
 mod error;

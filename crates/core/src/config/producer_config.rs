@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use milena_protocol::records::Compression;
 use milena_settings::form::{
-    BOOLEAN, Choice, Custom, INT_MAX, Number, OPTIONAL_TEXT, Optional, TEXT, int, long, millis, one_of,
+    BOOLEAN, Choice, Custom, INT_MAX, Number, OPTIONAL_TEXT, Optional, TEXT, int, long, millis,
+    one_of,
 };
 use milena_settings::{ConfigType, ValueForm as _, settings};
 
 use super::client_config::{ClientConfig, Compatibility};
 use super::error::ConfigError;
 
-/// The default of batch.size in bytes. Java's producer sends batches of this size, so we can assume that every gateway and link can carry
-/// them.
+/// The default of batch.size in bytes. Java's producer sends batches of this size, so we can assume
+/// that every gateway and link can carry them.
 pub(crate) const DEFAULT_BATCH_SIZE: usize = 16 << 10;
 const DEFAULT_MAX_REQUEST_SIZE: usize = 1 << 20;
 
@@ -63,8 +64,8 @@ impl fmt::Display for Acks {
 /// How the partition is computed from a record's key. Records without a usable key go to the sticky
 /// partition.
 ///
-/// The names are those of librdkafka. Its default is `consistent_random`: use it to keep the partitions of keys when a
-/// program moves from librdkafka to this client.
+/// The names are those of librdkafka. Its default is `consistent_random`: use it to keep the
+/// partitions of keys when a program moves from librdkafka to this client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyPartitioner {
@@ -96,7 +97,7 @@ const KEY_PARTITIONER: Choice<KeyPartitioner> = one_of(&[
 ])
 .expecting(KEY_PARTITIONER_NAMES);
 const KEY_PARTITIONER_NAMES: &str = "`murmur2_random` (Kafka's), `consistent_random` (librdkafka's), `random`, `consistent`, \
-                                     `murmur2`, `fnv1a` or `fnv1a_random`";
+    `murmur2`, `fnv1a` or `fnv1a_random`";
 
 impl FromStr for KeyPartitioner {
     type Err = &'static str;
@@ -122,43 +123,48 @@ settings! {
 
     /// Which replicas must have a batch before it is acknowledged: `all`, `1` or `0`.
     "acks" acks: Acks = Acks::All, ACKS;
-    /// Whether brokers write a record only once, even if it is sent again. The default is `false` with acks=0, acks=1 or retries=0.
+    /// Whether brokers write a record only once, even if it is sent again. The default is `false`
+    /// with acks=0, acks=1 or retries=0.
     "enable.idempotence" idempotence: bool = true, BOOLEAN;
-    /// Identifies a transactional producer across restarts. A new producer fences the earlier ones with the same id.
+    /// Identifies a transactional producer across restarts. A new producer fences the earlier ones
+    /// with the same id.
     "transactional.id" transactional_id: Option<String> = None, OPTIONAL_TEXT;
     /// The time from the first request of a transaction until the coordinator aborts it.
     "transaction.timeout.ms" transaction_timeout: Duration = Duration::from_secs(60), millis(0..);
-    /// Whether transactions are part of an external two-phase commit (KIP-939). They then have no timeout.
+    /// Whether transactions are part of an external two-phase commit (KIP-939). They then have no
+    /// timeout.
     "transaction.two.phase.commit.enable" two_phase_commit: bool = false, BOOLEAN;
     /// How long a batch that is not full waits for more records.
     "linger.ms" linger: Duration = Duration::from_millis(5), millis(0..);
-    /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may grow further while its broker
-    /// is busy.
+    /// The size at which a batch is sent without waiting for linger.ms. With idempotence, it may
+    /// grow further while its broker is busy.
     "batch.size" batch_size: usize = DEFAULT_BATCH_SIZE, int(0..=INT_MAX);
     /// The memory for all unacknowledged batches in bytes.
     "buffer.memory" buffer_memory: usize = 32 << 20, long(1..);
     /// How long `send` waits for metadata or memory.
     "max.block.ms" max_block: Duration = Duration::from_secs(60), millis(0..);
-    /// The maximum size of a record and of a request. If it is not set, the requests of an idempotent producer may grow to a quarter of
-    /// buffer.memory.
+    /// The maximum size of a record and of a request. If it is not set, the requests of an
+    /// idempotent producer may grow to a quarter of buffer.memory.
     "max.request.size" max_request_size: usize = DEFAULT_MAX_REQUEST_SIZE, int(1..=INT_MAX);
     /// The time from `send` until a record is acknowledged or fails, including retries.
     "delivery.timeout.ms" delivery_timeout: Duration = Duration::from_secs(120), millis(0..);
-    /// The maximum number of retries. Unlimited by default, because delivery.timeout.ms limits them.
+    /// The maximum number of retries. Unlimited by default, because delivery.timeout.ms limits
+    /// them.
     "retries" retries: u32 = INT_MAX as u32, int(0..=INT_MAX);
     /// The compression of batches: `none`, `gzip`, `snappy`, `lz4` or `zstd`.
     "compression.type" compression: Compression = Compression::None, COMPRESSION;
-    /// The level of gzip: 1 to 9, or -1 for level 5. Java's default is level 6, which takes much more time for slightly smaller batches.
+    /// The level of gzip: 1 to 9, or -1 for level 5. Java's default is level 6, which takes much
+    /// more time for slightly smaller batches.
     "compression.gzip.level" compression_gzip_level: Option<i32> = None, Optional(levels(Compression::Gzip), &["-1"]);
     /// The level of lz4: 1 to 17.
     "compression.lz4.level" compression_lz4_level: Option<i32> = None, Optional(levels(Compression::Lz4), &[]);
     /// The level of zstd, up to 22. The default level is 3.
     "compression.zstd.level" compression_zstd_level: Option<i32> = None, Optional(levels(Compression::Zstd), &[]);
-    /// How the partition is computed from the key: `murmur2_random` like Kafka, or another partitioner of
-    /// librdkafka.
+    /// How the partition is computed from the key: `murmur2_random` like Kafka, or another
+    /// partitioner of librdkafka.
     "partitioner" key_partitioner: KeyPartitioner = KeyPartitioner::Murmur2Random, KEY_PARTITIONER;
-    /// With Kafka's `RoundRobinPartitioner`, each record goes to the next partition, whatever its key is. Instead of other
-    /// classes, use `ProducerBuilder::partitioner`.
+    /// With Kafka's `RoundRobinPartitioner`, each record goes to the next partition, whatever its
+    /// key is. Instead of other classes, use `ProducerBuilder::partitioner`.
     "partitioner.class" partitioner_round_robin: bool = false, PARTITIONER_CLASS;
     /// Whether records without a key go to leaders in client.rack, if one is available (KIP-1123).
     "partitioner.rack.aware" partitioner_rack_aware: bool = false, BOOLEAN;
@@ -168,17 +174,19 @@ settings! {
     "partitioner.ignore.keys" partitioner_ignore_keys: bool = false, BOOLEAN;
     /// Whether faster brokers get more of the records without a key.
     "partitioner.adaptive.partitioning.enable" partitioner_adaptive: bool = true, BOOLEAN;
-    /// Records without a key avoid partitions whose broker has accepted no request for this time. 0 disables
-    /// this.
+    /// Records without a key avoid partitions whose broker has accepted no request for this time. 0
+    /// disables this.
     "partitioner.availability.timeout.ms" partitioner_availability_timeout: Duration = Duration::ZERO, millis(0..);
-    /// The part of buffer.memory for records to unresponsive brokers and to partitions without a leader. The rest is reserved for
-    /// the other partitions.
+    /// The part of buffer.memory for records to unresponsive brokers and to partitions without a
+    /// leader. The rest is reserved for the other partitions.
     "milena.unavailable.partitions.memory.percent" unavailable_partitions_memory_percent: u8 = 50, int(0..=100);
-    /// Whether batches in flight are sent to a new leader at once, without waiting for the old one. Without idempotence, both
-    /// brokers may write them. With idempotence this is safe and always done.
+    /// Whether batches in flight are sent to a new leader at once, without waiting for the old one.
+    /// Without idempotence, both brokers may write them. With idempotence this is safe and always
+    /// done.
     "milena.failover.allow.duplicates" failover_allows_duplicates: bool = false, BOOLEAN;
-    /// The size up to which a batch grows. max.request.size also limits it, and a single record may be larger. A batch.size above 1,000,000
-    /// raises the default to match. Lower this setting if a gateway closes connections at a smaller size.
+    /// The size up to which a batch grows. max.request.size also limits it, and a single record may
+    /// be larger. A batch.size above 1,000,000 raises the default to match. Lower this setting if a
+    /// gateway closes connections at a smaller size.
     "milena.batch.max.bytes" batch_max_bytes: usize = 1_000_000, int(1..=INT_MAX);
     /// The maximum number of records in a batch.
     "milena.batch.max.records" batch_max_records: u32 = INT_MAX as u32, int(1..=INT_MAX);
@@ -209,11 +217,13 @@ impl ProducerConfig {
 
     /// Returns the size to which a produce request may grow (behaviour accumulator_72).
     ///
-    /// Five requests of 1 MiB in flight cannot saturate a high-latency link. But a broker or a gateway may close the connection when it
-    /// receives a larger request, and only an idempotent producer can then resend its batches without writing duplicates.
+    /// Five requests of 1 MiB in flight cannot saturate a high-latency link. But a broker or a
+    /// gateway may close the connection when it receives a larger request, and only an idempotent
+    /// producer can then resend its batches without writing duplicates.
     #[must_use]
     pub fn max_grown_request_size(&self) -> usize {
-        let is_default = !self.is_max_request_size_set && self.max_request_size == DEFAULT_MAX_REQUEST_SIZE;
+        let is_default =
+            !self.is_max_request_size_set && self.max_request_size == DEFAULT_MAX_REQUEST_SIZE;
         if is_default && self.idempotence && self.client.compatibility == Compatibility::Native {
             self.max_request_size.max(self.buffer_memory / 4)
         } else {
@@ -221,12 +231,13 @@ impl ProducerConfig {
         }
     }
 
-    /// The time after which the Sender wants to send a batch, so that the batch really waits for about linger.ms (behaviour
-    /// accumulator_75).
+    /// The time after which the Sender wants to send a batch, so that the batch really waits for
+    /// about linger.ms (behaviour accumulator_75).
     ///
-    /// The driver's timer counts whole milliseconds, and rounds both its deadline and its sleep up. So it fires between 0 and 2 ms late,
-    /// and a linger time of 5 ms would take 6 ms on average. The result is never zero for a linger time of 1 ms, because zero would send
-    /// each record at once.
+    /// The driver's timer counts whole milliseconds, and rounds both its deadline and its sleep up.
+    /// So it fires between 0 and 2 ms late, and a linger time of 5 ms would take 6 ms on average.
+    /// The result is never zero for a linger time of 1 ms, because zero would send each record at
+    /// once.
     pub(crate) fn aimed_linger(&self) -> Duration {
         const MEAN_TIMER_DELAY: Duration = Duration::from_millis(1);
         self.linger - MEAN_TIMER_DELAY.min(self.linger / 2)
@@ -235,8 +246,8 @@ impl ProducerConfig {
     /// The compression level of the selected codec (KIP-390). `None` for its default.
     #[must_use]
     pub fn compression_level(&self) -> Option<i32> {
-        /// One below Java's default. For large batches, level 6 needs 40 to 80 % more time, and saves 1 to 3 % of the bytes
-        /// (docs/dev/performance.md).
+        /// One below Java's default. For large batches, level 6 needs 40 to 80 % more time, and
+        /// saves 1 to 3 % of the bytes (docs/dev/performance.md).
         const DEFAULT_GZIP_LEVEL: i32 = 5;
         match self.compression {
             Compression::None | Compression::Snappy => None,
@@ -246,34 +257,42 @@ impl ProducerConfig {
         }
     }
 
-    /// Changes defaults that contradict the user's settings, like Kafka's producer. `is_set` returns whether the user has set a name.
+    /// Changes defaults that contradict the user's settings, like Kafka's producer. `is_set`
+    /// returns whether the user has set a name.
     pub fn adapt_defaults(&mut self, is_set: impl Fn(&str) -> bool) {
         let is_required = is_set("enable.idempotence") || self.transactional_id.is_some();
         if !is_required && (self.acks != Acks::All || self.retries == 0) {
-            tracing::info!("idempotence is disabled, because it needs acks=all and retries greater than 0");
+            tracing::info!(
+                "idempotence is disabled, because it needs acks=all and retries greater than 0"
+            );
             self.idempotence = false;
         }
         self.is_max_request_size_set = is_set("max.request.size");
-        if !is_set("milena.batch.max.bytes") && self.batch_max_bytes == Self::default().batch_max_bytes {
+        if !is_set("milena.batch.max.bytes")
+            && self.batch_max_bytes == Self::default().batch_max_bytes
+        {
             self.batch_max_bytes = self.batch_max_bytes.max(self.batch_size);
         }
-        if !is_set("delivery.timeout.ms") && self.delivery_timeout == Self::default().delivery_timeout {
+        if !is_set("delivery.timeout.ms")
+            && self.delivery_timeout == Self::default().delivery_timeout
+        {
             let needed = self.linger.saturating_add(self.client.request_timeout);
             self.delivery_timeout = self.delivery_timeout.max(needed);
         }
     }
 
-    /// Whether requests in flight still wait for a broker that has left the metadata, because a retry is impossible or could duplicate
-    /// records.
+    /// Whether requests in flight still wait for a broker that has left the metadata, because a
+    /// retry is impossible or could duplicate records.
     pub(crate) fn awaits_removed_brokers(&self) -> bool {
-        // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate is better than that loss.
+        // With acks=1, a removed broker acknowledges records that the new leader lacks. A duplicate
+        // is better than that loss.
         let avoids_duplicates =
             self.acks == Acks::All && !self.idempotence && !self.failover_allows_duplicates;
         self.retries == 0 || avoids_duplicates
     }
 
-    /// Turns off the features that Java's producer lacks: growing batches and requests, the detection of unresponsive brokers, hedged
-    /// requests, and early resends to a new leader.
+    /// Turns off the features that Java's producer lacks: growing batches and requests, the
+    /// detection of unresponsive brokers, hedged requests, and early resends to a new leader.
     #[doc(hidden)]
     pub fn turn_off_inventions(&mut self) {
         self.batch_max_bytes = self.batch_max_bytes.min(self.batch_size.max(1));
@@ -290,7 +309,9 @@ impl ProducerConfig {
         let conflict = |text: String| Err(ConfigError::Conflict(text));
         self.client.validate()?;
         if self.transactional_id.is_some() && !(self.idempotence && self.acks == Acks::All) {
-            return conflict("`transactional.id` needs `enable.idempotence=true` and `acks=all`".to_owned());
+            return conflict(
+                "`transactional.id` needs `enable.idempotence=true` and `acks=all`".to_owned(),
+            );
         }
         if self.two_phase_commit && self.transactional_id.is_none() {
             return conflict(
@@ -299,13 +320,15 @@ impl ProducerConfig {
         }
         if self.idempotence && self.acks != Acks::All {
             return conflict(format!(
-                "`enable.idempotence=true` needs `acks=all`, but acks={}: set `enable.idempotence=false` to produce without idempotence",
+                "`enable.idempotence=true` needs `acks=all`, but acks={}: set \
+                 `enable.idempotence=false` to produce without idempotence",
                 self.acks
             ));
         }
         if self.idempotence && self.client.max_in_flight > 5 {
             return conflict(format!(
-                "`enable.idempotence=true` needs `max.in.flight.requests.per.connection` of at most 5, but it is {}",
+                "`enable.idempotence=true` needs `max.in.flight.requests.per.connection` of at \
+                 most 5, but it is {}",
                 self.client.max_in_flight
             ));
         }
@@ -315,7 +338,8 @@ impl ProducerConfig {
         let needed = self.linger + self.client.request_timeout;
         if self.delivery_timeout < needed {
             return conflict(format!(
-                "`delivery.timeout.ms` ({} ms) must be at least `linger.ms` + `request.timeout.ms` ({} ms)",
+                "`delivery.timeout.ms` ({} ms) must be at least `linger.ms` + \
+                 `request.timeout.ms` ({} ms)",
                 self.delivery_timeout.as_millis(),
                 needed.as_millis()
             ));
@@ -325,7 +349,8 @@ impl ProducerConfig {
         }
         if self.buffer_memory < self.batch_size {
             return conflict(format!(
-                "`buffer.memory` ({} bytes) must hold at least one batch of `batch.size` ({} bytes)",
+                "`buffer.memory` ({} bytes) must hold at least one batch of `batch.size` ({} \
+                 bytes)",
                 self.buffer_memory, self.batch_size
             ));
         }

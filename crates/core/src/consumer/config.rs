@@ -56,10 +56,12 @@ settings! {
     /// The broker delays the response to a fetch until there are this many bytes, for at most
     /// fetch.max.wait.ms.
     "fetch.min.bytes" fetch_min_bytes: i32 = 1, int(0..=INT_MAX);
-    /// The maximum bytes of unread records from one broker. A first batch that is larger is still returned.
+    /// The maximum bytes of unread records from one broker. A first batch that is larger is still
+    /// returned.
     "fetch.max.bytes" fetch_max_bytes: i32 = 50 << 20, int(0..=INT_MAX);
-    /// The maximum bytes per partition in a fetch response. A first batch that is larger is still returned. If this is not set, a partition
-    /// gets 1 MiB, and more on a distant link. In both cases, fetches shrink on a slow link and after a lost connection.
+    /// The maximum bytes per partition in a fetch response. A first batch that is larger is still
+    /// returned. If this is not set, a partition gets 1 MiB, and more on a distant link. In both
+    /// cases, fetches shrink on a slow link and after a lost connection.
     "max.partition.fetch.bytes" max_partition_fetch_bytes: Option<i32> = None, Optional(int(0..=INT_MAX), &[]);
     /// The maximum number of records that one poll returns. It does not limit fetches.
     "max.poll.records" max_poll_records: i64 = 500, int(1..=INT_MAX);
@@ -74,11 +76,12 @@ settings! {
     "default.api.timeout.ms" api_timeout: Duration = Duration::from_secs(60), millis(0..);
     /// Which transactional records the consumer returns: `read_uncommitted` or `read_committed`.
     "isolation.level" isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted, ISOLATION_LEVEL;
-    /// After this time, reading a topic that does not exist ends with an error. By default the consumer waits for the topic
-    /// without a limit, like Kafka's.
+    /// After this time, reading a topic that does not exist ends with an error. By default the
+    /// consumer waits for the topic without a limit, like Kafka's.
     "milena.missing.topic.timeout.ms" missing_topic_timeout: Option<Duration> = None, Optional(millis(0..), &[]);
-    /// Where to continue when a position is not in the log, and where a group without committed offsets starts: `earliest`, `latest`,
-    /// `by_duration:PT1H` or `none`. The default is `latest` for a member of a group, as in Kafka, and `none` for other consumers.
+    /// Where to continue when a position is not in the log, and where a group without committed
+    /// offsets starts: `earliest`, `latest`, `by_duration:PT1H` or `none`. The default is `latest`
+    /// for a member of a group, as in Kafka, and `none` for other consumers.
     "auto.offset.reset" offset_reset: Option<OffsetReset> = None, Optional(OFFSET_RESET, &[]);
 }
 
@@ -109,7 +112,8 @@ impl ConsumerConfig {
         self.client.max_response_size.saturating_add(fetched)
     }
 
-    /// fetch.max.bytes. It always allows one batch: otherwise nothing would be read with a limit of 0.
+    /// fetch.max.bytes. It always allows one batch: otherwise nothing would be read with a limit
+    /// of 0.
     pub(super) fn broker_limit(&self) -> usize {
         usize::try_from(self.fetch_max_bytes).unwrap_or(0).max(1)
     }
@@ -147,10 +151,12 @@ mod tests {
         {
             assert_eq!(iso_duration(text), Some(Duration::from_millis(millis)), "{text}");
         }
-        for text in
-            ["", "P", "PT", "P1DT", "5M", "P5M", "-PT5M", "PT-5M", "PT1S1M", "PT1.5H", "PT1E9S", "PTS"]
-        {
-            let set = ConsumerConfig::default().set("auto.offset.reset", &format!("by_duration:{text}"));
+        for text in [
+            "", "P", "PT", "P1DT", "5M", "P5M", "-PT5M", "PT-5M", "PT1S1M", "PT1.5H", "PT1E9S",
+            "PTS",
+        ] {
+            let set =
+                ConsumerConfig::default().set("auto.offset.reset", &format!("by_duration:{text}"));
             assert!(set.is_err(), "{text}");
         }
     }
@@ -162,10 +168,14 @@ mod tests {
         config.set("client.id", "c").expect("a common client setting");
         assert_eq!(config.isolation_level, IsolationLevel::ReadCommitted);
         for (key, expected) in [
-            ("fetch.min.bytes", "`fetch.min.bytes=x`: expected a whole number from 0 to 2147483647"),
+            (
+                "fetch.min.bytes",
+                "`fetch.min.bytes=x`: expected a whole number from 0 to 2147483647",
+            ),
             (
                 "auto.offset.reset",
-                "`auto.offset.reset=x`: expected `none`, `earliest`, `latest` or `by_duration:PnDTnHnMn.nS`",
+                "`auto.offset.reset=x`: expected `none`, `earliest`, `latest` or \
+                 `by_duration:PnDTnHnMn.nS`",
             ),
         ] {
             assert_eq!(config.set(key, "x").expect_err(key).to_string(), expected);

@@ -13,8 +13,8 @@ use crate::metadata::MetadataHandle;
 use crate::requests::OffsetAndTimestamp;
 use crate::time::Instant;
 
-/// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove unused
-/// sessions themselves.
+/// How long a close waits until the brokers have closed the fetch sessions. Brokers also remove
+/// unused sessions themselves.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Offsets by partition.
@@ -52,8 +52,8 @@ impl ConsumerHandle {
         &self.client
     }
 
-    /// Looks up the offsets for these start positions, with one or two requests to each leader. Returns all offsets by `deadline`, or an
-    /// error.
+    /// Looks up the offsets for these start positions, with one or two requests to each leader.
+    /// Returns all offsets by `deadline`, or an error.
     pub fn find_offsets(
         &self,
         starts: BTreeMap<TopicPartition, StartAt>,
@@ -62,9 +62,15 @@ impl ConsumerHandle {
         self.call(starts, true, deadline)
     }
 
-    /// Looks up the first records with these timestamps or later ones. The result lacks partitions without such a record.
-    pub fn find_times(&self, times: BTreeMap<TopicPartition, i64>, deadline: Instant) -> PendingOffsets {
-        let starts = times.into_iter().map(|(partition, millis)| (partition, StartAt::Timestamp(millis)));
+    /// Looks up the first records with these timestamps or later ones. The result lacks partitions
+    /// without such a record.
+    pub fn find_times(
+        &self,
+        times: BTreeMap<TopicPartition, i64>,
+        deadline: Instant,
+    ) -> PendingOffsets {
+        let starts =
+            times.into_iter().map(|(partition, millis)| (partition, StartAt::Timestamp(millis)));
         self.call(starts.collect(), false, deadline)
     }
 
@@ -77,14 +83,15 @@ impl ConsumerHandle {
         self.calls.submit(|slot| Some(OffsetsCall { starts, falls_back_to_end, deadline, slot }))
     }
 
-    /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, pause and records.
+    /// Replaces the assigned partitions. A partition that stays with the same start keeps its
+    /// position, pause and records.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {
         self.buffer.assign(starts);
         self.client.signal().notify();
     }
 
-    /// Continues reading a partition at `start`, even if it has failed before. Returns false if it is not
-    /// assigned.
+    /// Continues reading a partition at `start`, even if it has failed before. Returns false if it
+    /// is not assigned.
     pub fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
         let is_assigned = self.buffer.seek(partition, start);
         self.client.signal().notify();
@@ -98,20 +105,23 @@ impl ConsumerHandle {
         is_assigned
     }
 
-    /// Gives a partition its own queue, which outlasts reassignments. Its records are then returned only by a [poll](Self::poll_outcome)
-    /// for that partition. `waker` is woken whenever the queue stops being empty, and passing `None` removes the queue. The partition must
-    /// not be polled during this call.
+    /// Gives a partition its own queue, which outlasts reassignments. Its records are then returned
+    /// only by a [poll](Self::poll_outcome) for that partition. `waker` is woken whenever the queue
+    /// stops being empty, and passing `None` removes the queue. The partition must not be polled
+    /// during this call.
     pub fn set_queue(&self, partition: &TopicPartition, waker: Option<Waker>) {
         self.buffer.set_queue(partition, waker);
         self.client.signal().notify();
     }
 
-    /// Wakes `waker` whenever data arrives for an empty partition that has no queue of its own, even if no poll is waiting.
+    /// Wakes `waker` whenever data arrives for an empty partition that has no queue of its own,
+    /// even if no poll is waiting.
     pub fn watch_main_queue(&self, waker: Waker) {
         self.buffer.watch_main_queue(waker);
     }
 
-    /// Stops returning records of a partition until it is resumed. Returns false if it is not assigned.
+    /// Stops returning records of a partition until it is resumed. Returns false if it is not
+    /// assigned.
     pub fn pause(&self, partition: &TopicPartition) -> bool {
         self.set_paused(partition, true)
     }
@@ -127,12 +137,14 @@ impl ConsumerHandle {
         is_assigned
     }
 
-    /// Limits the unread bytes from all brokers together. Each broker gets an equal part, but at least one batch.
+    /// Limits the unread bytes from all brokers together. Each broker gets an equal part, but at
+    /// least one batch.
     pub fn limit_unread(&self, bytes: usize) {
         self.buffer.limit_unread(bytes.max(1));
     }
 
-    /// Makes [`poll_outcome`](Self::poll_outcome) return [`FetchOutcome::EndReached`] each time a partition has no more records.
+    /// Makes [`poll_outcome`](Self::poll_outcome) return [`FetchOutcome::EndReached`] each time a
+    /// partition has no more records.
     pub fn report_ends(&self) {
         self.buffer.report_ends();
     }
@@ -147,28 +159,29 @@ impl ConsumerHandle {
         self.buffer.paused()
     }
 
-    /// Sets whether the application reads through a stream. If so, a poll does not move the position:
-    /// [`advance_stream`](super::BatchOrigin::advance_stream) does.
+    /// Sets whether the application reads through a stream. If so, a poll does not move the
+    /// position: [`advance_stream`](super::BatchOrigin::advance_stream) does.
     pub fn set_streaming(&self, is_streaming: bool) {
         self.buffer.set_streaming(is_streaming);
     }
 
-    /// The offset of the next record that the application gets. None if the partition is not assigned, or its start offset is not
-    /// known yet.
+    /// The offset of the next record that the application gets. None if the partition is not
+    /// assigned, or its start offset is not known yet.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
         self.buffer.position(partition).map(|position| position.offset)
     }
 
-    /// The distance from the application's position to the end of a partition at the last fetch. None before the first
-    /// fetch.
+    /// The distance from the application's position to the end of a partition at the last fetch.
+    /// None before the first fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         self.buffer.lag(partition)
     }
 
-    /// Returns the next batches of any partition, or the error that ended the reading of one. None if no partition is being
-    /// read, or the client has ended.
+    /// Returns the next batches of any partition, or the error that ended the reading of one. None
+    /// if no partition is being read, or the client has ended.
     ///
-    /// The driver retries after an authorization error, and if the committed offset is unavailable. Most other errors need a seek.
+    /// The driver retries after an authorization error, and if the committed offset is unavailable.
+    /// Most other errors need a seek.
     pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Result<FetchedBatches>>> {
         self.poll_batches(None, cx)
     }
@@ -189,7 +202,8 @@ impl ConsumerHandle {
         Poll::Ready(None)
     }
 
-    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions. `of` selects one that has its own reader or queue.
+    /// Like [`poll_next`](Self::poll_next), and also returns the ends of partitions. `of` selects
+    /// one that has its own reader or queue.
     pub fn poll_outcome(
         &self,
         of: Option<&TopicPartition>,
@@ -203,8 +217,8 @@ impl ConsumerHandle {
         next
     }
 
-    /// Ends the driver. Calls without a response fail. Before that, the driver asks the brokers to close its fetch sessions, for
-    /// at most a second.
+    /// Ends the driver. Calls without a response fail. Before that, the driver asks the brokers to
+    /// close its fetch sessions, for at most a second.
     pub fn close(&self, now: Instant) {
         self.calls.close();
         self.client.begin_close(now + CLOSE_TIMEOUT);

@@ -53,15 +53,20 @@ impl FetchTotals {
 impl FetchedBatches {
     /// Records that a poll returns these records.
     pub(super) fn record_consumed(&self, sensors: &mut Sensors) {
-        let consumed =
-            [(SensorId::RecordsConsumed, self.record_count()), (SensorId::BytesConsumed, self.size as f64)];
+        let consumed = [
+            (SensorId::RecordsConsumed, self.record_count()),
+            (SensorId::BytesConsumed, self.size as f64),
+        ];
         sensors.record_for_topic(&self.partition.topic, consumed);
-        sensors
-            .record_position(&self.partition, [self.log_start_offset, self.next_offset, self.high_watermark]);
+        sensors.record_position(
+            &self.partition,
+            [self.log_start_offset, self.next_offset, self.high_watermark],
+        );
     }
 }
 
-/// Adds the current positions to a snapshot, so that the lag also grows while the application does not poll.
+/// Adds the current positions to a snapshot, so that the lag also grows while the application does
+/// not poll.
 pub(super) fn probe_positions(buffer: &FetchBuffer, sensors: &mut Sensors) {
     sensors.client().record(SensorId::AssignedPartitions, buffer.partition_count() as f64);
     for partition in sensors.partitions() {

@@ -1,4 +1,5 @@
-//! The client's part of a fetch session (KIP-227). The first request contains all partitions, later ones only the changes.
+//! The client's part of a fetch session (KIP-227). The first request contains all partitions, later
+//! ones only the changes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -37,8 +38,8 @@ struct SessionPartition {
 
 /// The partitions to fetch from a broker, and the state of the fetch session.
 ///
-/// At most one request is in flight. Kafka's `FetchSessionHandler` compares all partitions for each request. This one gets only the
-/// changes.
+/// At most one request is in flight. Kafka's `FetchSessionHandler` compares all partitions for each
+/// request. This one gets only the changes.
 #[derive(Debug, Default)]
 pub(super) struct FetchSessionHandler {
     session_id: i32,
@@ -47,8 +48,8 @@ pub(super) struct FetchSessionHandler {
     /// Whether the session uses topic ids.
     by_id: bool,
     partitions: BTreeMap<TopicPartition, SessionPartition>,
-    /// The partitions in the order of the next request. A changed partition gets a new number, so that a partition with new data moves to
-    /// the end.
+    /// The partitions in the order of the next request. A changed partition gets a new number, so
+    /// that a partition with new data moves to the end.
     order: BTreeMap<u64, TopicPartition>,
     last_ticket: u64,
     /// The highest number that was sent. The broker knows all partitions up to it.
@@ -66,14 +67,17 @@ impl FetchSessionHandler {
         if self.partitions.get(partition).is_some_and(|known| known.fetch == fetch) {
             return;
         }
-        let same_topic =
-            self.partitions.get(partition).is_some_and(|known| known.fetch.topic_id == fetch.topic_id);
+        let same_topic = self
+            .partitions
+            .get(partition)
+            .is_some_and(|known| known.fetch.topic_id == fetch.topic_id);
         if !same_topic {
             self.remove(partition);
             self.without_id += usize::from(fetch.topic_id.is_zero());
             self.names.insert(fetch.topic_id, Arc::clone(&partition.topic));
         }
-        // Brokers first add partitions and then remove the forgotten ones, so a partition must not be in both lists.
+        // Brokers first add partitions and then remove the forgotten ones, so a partition must not
+        // be in both lists.
         self.forgotten.remove(&(partition.clone(), fetch.topic_id));
         self.last_ticket += 1;
         let known = SessionPartition { fetch, ticket: self.last_ticket };
@@ -91,7 +95,12 @@ impl FetchSessionHandler {
         self.without_id -= usize::from(topic_id.is_zero());
         self.forgotten.insert((partition.clone(), topic_id));
         let first = TopicPartition::new(Arc::clone(&partition.topic), i32::MIN);
-        if self.partitions.range(first..).next().is_none_or(|(next, _)| next.topic != partition.topic) {
+        if self
+            .partitions
+            .range(first..)
+            .next()
+            .is_none_or(|(next, _)| next.topic != partition.topic)
+        {
             self.names.remove(&topic_id);
         }
     }
@@ -111,16 +120,23 @@ impl FetchSessionHandler {
         self.partitions.keys()
     }
 
-    /// Adds the session and the partitions to the next request. Returns the newest version that supports it.
-    pub(super) fn next_request(&mut self, partition_max_bytes: i32, request: &mut FetchRequest) -> i16 {
+    /// Adds the session and the partitions to the next request. Returns the newest version that
+    /// supports it.
+    pub(super) fn next_request(
+        &mut self,
+        partition_max_bytes: i32,
+        request: &mut FetchRequest,
+    ) -> i16 {
         let by_id = self.without_id == 0;
         if by_id != self.by_id {
-            // Start a new session, because switching between topic names and ids within one would cause FETCH_SESSION_TOPIC_ID_ERROR.
+            // Start a new session, because switching between topic names and ids within one would
+            // cause FETCH_SESSION_TOPIC_ID_ERROR.
             self.by_id = by_id;
             self.epoch = INITIAL_EPOCH;
         }
-        // A topic was recreated. Before Fetch version 13, the old and the new topic are identified only by their name, so asking the broker
-        // to forget the old one would also remove the new one.
+        // A topic was recreated. Before Fetch version 13, the old and the new topic are identified
+        // only by their name, so asking the broker to forget the old one would also remove the new
+        // one.
         if self.forgotten.iter().any(|(partition, _)| self.partitions.contains_key(partition)) {
             self.epoch = INITIAL_EPOCH;
         }
@@ -137,8 +153,9 @@ impl FetchSessionHandler {
                 bug!("{partition} has a turn in the fetch session, but is not in it");
                 continue;
             };
-            let same_topic =
-                |last: &&mut FetchTopic| last.topic_id == fetch.topic_id && *last.topic == *partition.topic;
+            let same_topic = |last: &&mut FetchTopic| {
+                last.topic_id == fetch.topic_id && *last.topic == *partition.topic
+            };
             let wanted = FetchPartition {
                 partition: partition.partition,
                 current_leader_epoch: fetch.leader_epoch.unwrap_or(-1),
@@ -179,7 +196,8 @@ impl FetchSessionHandler {
         Ok(())
     }
 
-    /// Makes the next request close the session and create a new one, for example after a request without a usable response.
+    /// Makes the next request close the session and create a new one, for example after a request
+    /// without a usable response.
     pub(super) fn restart(&mut self) {
         self.epoch = INITIAL_EPOCH;
     }
@@ -201,8 +219,8 @@ impl FetchSessionHandler {
         self.epoch = INITIAL_EPOCH;
     }
 
-    /// The partition of a part of the response, and the requested offset. `None` if the partition is no longer needed, or was requested
-    /// from another offset meanwhile.
+    /// The partition of a part of the response, and the requested offset. `None` if the partition
+    /// is no longer needed, or was requested from another offset meanwhile.
     pub(super) fn requested(
         &self,
         topic: &str,
@@ -214,12 +232,16 @@ impl FetchSessionHandler {
             None => Arc::from(topic),
         };
         let partition = TopicPartition { topic, partition };
-        let known = self.partitions.get(&partition).filter(|known| known.ticket <= self.sent_ticket)?;
+        let known =
+            self.partitions.get(&partition).filter(|known| known.ticket <= self.sent_ticket)?;
         Some((partition, known.fetch.offset))
     }
 }
 
-fn forgotten_topics(forgotten: BTreeSet<(TopicPartition, Uuid)>, by_id: bool) -> Vec<ForgottenTopic> {
+fn forgotten_topics(
+    forgotten: BTreeSet<(TopicPartition, Uuid)>,
+    by_id: bool,
+) -> Vec<ForgottenTopic> {
     let mut topics: Vec<ForgottenTopic> = Vec::new();
     for (TopicPartition { topic, partition }, topic_id) in forgotten {
         // A session with topic ids never contains a topic without one.
@@ -311,7 +333,11 @@ mod tests {
             session.remove(&partition(1));
             next(&mut session);
             assert_eq!(session.handle_response(&respond(0, code)), Err(code));
-            assert_eq!(next(&mut session), ((session_id, 0), vec![(0, 10), (2, 10)], vec![]), "{code}");
+            assert_eq!(
+                next(&mut session),
+                ((session_id, 0), vec![(0, 10), (2, 10)], vec![]),
+                "{code}"
+            );
         }
     }
 
@@ -365,7 +391,10 @@ mod tests {
         let mut session = established();
         let mut request = FetchRequest::default();
         assert_eq!(session.next_request(1, &mut request), i16::MAX);
-        session.insert(&TopicPartition::new("old", 0), PartitionFetch { topic_id: Uuid::ZERO, ..at(0) });
+        session.insert(
+            &TopicPartition::new("old", 0),
+            PartitionFetch { topic_id: Uuid::ZERO, ..at(0) },
+        );
         let mut request = FetchRequest::default();
         assert_eq!(session.next_request(1, &mut request), 12);
         assert_eq!((request.session_id, request.session_epoch, request.topics.len()), (5, 0, 2));
@@ -378,7 +407,10 @@ mod tests {
         session.insert(&partition(0), replaced);
         let mut request = FetchRequest::default();
         session.next_request(1, &mut request);
-        assert_eq!((request.session_epoch, request.forgotten_topics_data.len()), (INITIAL_EPOCH, 0));
+        assert_eq!(
+            (request.session_epoch, request.forgotten_topics_data.len()),
+            (INITIAL_EPOCH, 0)
+        );
         assert!(request.topics.iter().any(|topic| topic.topic_id == replaced.topic_id));
         assert_eq!(
             session.requested("", ID, 1),

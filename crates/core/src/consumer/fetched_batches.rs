@@ -1,12 +1,14 @@
 //! [`FetchedBatches`]: the records of a partition in a fetch response, the poll that returned them, and the memory that they hold.
 //!
-//! Batches are slices of their fetch response, and keep the whole response allocated until the last of them is dropped. The memory limits
-//! count only the slices, so a few small ones could hold far more memory than allowed. Small slices are therefore copied immediately, and
-//! the [`ResponseCompactor`] copies large ones once most of their response has been read. A consumer that keeps up never copies the large
-//! ones (behaviour consumer_94).
+//! Batches are slices of their fetch response, and keep the whole response allocated until the last
+//! of them is dropped. The memory limits count only the slices, so a few small ones could hold far
+//! more memory than allowed. Small slices are therefore copied immediately, and the
+//! [`ResponseCompactor`] copies large ones once most of their response has been read. A consumer
+//! that keeps up never copies the large ones (behaviour consumer_94).
 //!
-//! No limit counts the records of aborted transactions once they are skipped, so the records that the application gets must not keep them
-//! alive either. [`FetchedBatches::verify`] copies the batches that could.
+//! No limit counts the records of aborted transactions once they are skipped, so the records that
+//! the application gets must not keep them alive either. [`FetchedBatches::verify`] copies the
+//! batches that could.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -27,21 +29,22 @@ use crate::sync::{AtomicI64, Mutex, Ordering};
 /// The maximum size of a decompressed batch in bytes.
 pub const DECOMPRESSED_MAX: usize = 256 << 20;
 
-/// The complete batches of a partition in a fetch response (Kafka: `CompletedFetch`). The driver reads only the headers. The application's
-/// thread checks the checksums.
+/// The complete batches of a partition in a fetch response (Kafka: `CompletedFetch`). The driver
+/// reads only the headers. The application's thread checks the checksums.
 #[derive(Clone, Debug)]
 pub struct FetchedBatches {
     /// The partition.
     pub partition: TopicPartition,
-    /// The topic id, to distinguish topics that were deleted and recreated. [`Uuid::ZERO`] if the broker does not provide it.
+    /// The topic id, to distinguish topics that were deleted and recreated. [`Uuid::ZERO`] if the
+    /// broker does not provide it.
     pub topic_id: Uuid,
     /// The offset after the last record that consumers may read.
     pub high_watermark: i64,
     pub(super) log_start_offset: i64,
     /// The requested offset. The first batch may start before it.
     pub from: i64,
-    /// The offset at which the next poll continues. The last batch may end before it (transaction markers) or after it
-    /// (max.poll.records).
+    /// The offset at which the next poll continues. The last batch may end before it (transaction
+    /// markers) or after it (max.poll.records).
     pub next_offset: i64,
     /// The batches, in order.
     pub batches: Vec<AnyRecordBatch>,
@@ -49,8 +52,8 @@ pub struct FetchedBatches {
     aborted: Vec<AbortedTransaction>,
     /// The bytes of the batches. A [`part`](Self::part) has its share of them.
     pub(super) size: usize,
-    /// The memory used by the whole fetch, including the parsed batch headers, which can be larger than a small batch. A part reports the
-    /// same value as the whole.
+    /// The memory used by the whole fetch, including the parsed batch headers, which can be larger
+    /// than a small batch. A part reports the same value as the whole.
     memory: usize,
     /// The response that the batches keep in memory. None if they were copied.
     pub(super) response: Option<SharedResponse>,
@@ -62,7 +65,8 @@ pub struct FetchedBatches {
     pub origin: BatchOrigin,
 }
 
-/// Where the decoding of a batch has stopped. A batch that is returned by several polls is therefore decompressed and decoded only once.
+/// Where the decoding of a batch has stopped. A batch that is returned by several polls is
+/// therefore decompressed and decoded only once.
 #[derive(Clone, Debug, Default)]
 pub struct DecodePosition(Arc<Mutex<Option<(i64, AnyRecords)>>>);
 
@@ -78,7 +82,11 @@ impl DecodePosition {
         if usable.is_empty() {
             return None;
         }
-        self.0.lock().as_ref().filter(|(offset, _)| usable.contains(offset)).map(|(_, rest)| rest.clone())
+        self.0
+            .lock()
+            .as_ref()
+            .filter(|(offset, _)| usable.contains(offset))
+            .map(|(_, rest)| rest.clone())
     }
 }
 
@@ -112,9 +120,11 @@ impl FetchedBatches {
         Self { decode_position: DecodePosition::default(), ..self.part(offset, i64::MAX) }
     }
 
-    /// Returns the offset after the last record in a range, as far as the headers of verified batches show it. None if it has no record.
+    /// Returns the offset after the last record in a range, as far as the headers of verified
+    /// batches show it. None if it has no record.
     pub fn records_end(&self, from: i64, to: i64) -> Option<i64> {
-        let before = &self.batches[..self.batches.partition_point(|batch| batch.base_offset() < to)];
+        let before =
+            &self.batches[..self.batches.partition_point(|batch| batch.base_offset() < to)];
         let mut within = before.iter().rev().take_while(|batch| batch.next_offset() > from);
         Some(within.find(|batch| records_between(batch, from, to) > 0)?.next_offset().min(to))
     }
@@ -141,10 +151,13 @@ impl FetchedBatches {
             return;
         }
 
-        let mut copy = Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
+        let mut copy =
+            Vec::with_capacity(self.batches.iter().map(|batch| batch.bytes().len()).sum());
         self.batches.iter().for_each(|batch| copy.extend_from_slice(batch.bytes()));
         // The same bytes were parsed before, so this cannot fail.
-        for (batch, copied) in self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten()) {
+        for (batch, copied) in
+            self.batches.iter_mut().zip(AnyRecordBatches::new(copy.into()).flatten())
+        {
             *batch = copied;
         }
         self.decode_position = DecodePosition::default();
@@ -161,7 +174,11 @@ impl FetchedBatches {
     }
 
     /// No batches, at a position.
-    pub(super) fn empty(partition: TopicPartition, topic_id: Uuid, position: FetchPosition) -> Self {
+    pub(super) fn empty(
+        partition: TopicPartition,
+        topic_id: Uuid,
+        position: FetchPosition,
+    ) -> Self {
         Self {
             partition,
             topic_id,
@@ -182,8 +199,9 @@ impl FetchedBatches {
 
     /// Reads the complete batches of a response.
     ///
-    /// If a batch cannot be used, returns the batches before it and its error. It is also an error if the response has bytes, but no batch
-    /// after the requested offset. Otherwise the consumer would fetch the same bytes forever.
+    /// If a batch cannot be used, returns the batches before it and its error. It is also an error
+    /// if the response has bytes, but no batch after the requested offset. Otherwise the consumer
+    /// would fetch the same bytes forever.
     pub(super) fn read(
         partition: TopicPartition,
         topic_id: Uuid,
@@ -202,7 +220,8 @@ impl FetchedBatches {
         fetched.batches.shrink_to_fit();
         let bytes: usize = fetched.batches.iter().map(|batch| batch.bytes().len()).sum();
         fetched.memory = bytes + size_of_val(&fetched.batches[..]) + size_of::<Self>();
-        let error = error.map(|error| Error::of_records(&fetched.partition, fetched.next_offset, &error));
+        let error =
+            error.map(|error| Error::of_records(&fetched.partition, fetched.next_offset, &error));
         (fetched, error)
     }
 
@@ -218,8 +237,12 @@ impl FetchedBatches {
         self.size = length - batches.remaining().len();
         match batches.truncated() {
             _ if length == 0 || self.next_offset > self.from => Ok(()),
-            Some(needed) => Err(RecordsError::Truncated { needed, available: batches.remaining().len() }),
-            None => Err(RecordsError::Malformed { what: "it ends before the offset that was asked for" }),
+            Some(needed) => {
+                Err(RecordsError::Truncated { needed, available: batches.remaining().len() })
+            }
+            None => Err(RecordsError::Malformed {
+                what: "it ends before the offset that was asked for",
+            }),
         }
     }
 
@@ -230,7 +253,8 @@ impl FetchedBatches {
             && self.size + next.size <= config.partition_limit()
     }
 
-    /// Adds the batches of the next response, and copies both out of their responses. `next` is not verified yet.
+    /// Adds the batches of the next response, and copies both out of their responses. `next` is not
+    /// verified yet.
     pub(super) fn append(&mut self, mut next: Self) {
         self.leave_response();
         next.leave_response();
@@ -261,14 +285,16 @@ impl FetchedBatches {
         if offset >= self.next_offset {
             return self.end();
         }
-        let batch = self.batches.get(self.batches.partition_point(|batch| batch.next_offset() < offset));
+        let batch =
+            self.batches.get(self.batches.partition_point(|batch| batch.next_offset() < offset));
         FetchPosition { offset, offset_epoch: batch.map_or(self.epochs.1, leader_epoch_of) }
     }
 
-    /// Returns at most `max_records` records, beginning at `from`. Only a batch with more records than that is split. A message of
-    /// the formats before Kafka 0.11 counts as one record.
+    /// Returns at most `max_records` records, beginning at `from`. Only a batch with more records
+    /// than that is split. A message of the formats before Kafka 0.11 counts as one record.
     pub(super) fn part(&self, from: i64, max_records: i64) -> Self {
-        let rest = &self.batches[self.batches.partition_point(|batch| batch.next_offset() <= from)..];
+        let rest =
+            &self.batches[self.batches.partition_point(|batch| batch.next_offset() <= from)..];
         let (mut count, mut records, mut next_offset) = (rest.len(), 0, self.next_offset);
         for (index, batch) in rest.iter().enumerate() {
             let first = batch.base_offset().max(from);
@@ -288,7 +314,10 @@ impl FetchedBatches {
             batches: rest[..count].to_vec(),
             size: self.size_before(next_offset).saturating_sub(self.size_before(from)),
             aborted: Vec::new(),
-            epochs: (self.position_at(from).offset_epoch, self.position_at(next_offset).offset_epoch),
+            epochs: (
+                self.position_at(from).offset_epoch,
+                self.position_at(next_offset).offset_epoch,
+            ),
             decode_position: self.decode_position.clone(),
             origin: BatchOrigin::default(),
             ..*self
@@ -297,23 +326,25 @@ impl FetchedBatches {
 
     /// Estimates the bytes before an offset.
     fn size_before(&self, offset: i64) -> usize {
-        let share =
-            offset.saturating_sub(self.from) as f64 / self.next_offset.saturating_sub(self.from) as f64;
+        let share = offset.saturating_sub(self.from) as f64
+            / self.next_offset.saturating_sub(self.from) as f64;
         (self.size as f64 * share) as usize
     }
 
     pub(super) fn record_count(&self) -> f64 {
-        self.batches
-            .iter()
-            .fold(0.0, |sum, batch| sum + records_between(batch, self.from, self.next_offset) as f64)
+        self.batches.iter().fold(0.0, |sum, batch| {
+            sum + records_between(batch, self.from, self.next_offset) as f64
+        })
     }
 
     /// Checks the checksums, and removes control batches and batches of aborted transactions.
     ///
     /// # Errors
-    /// The error of the first damaged batch. The batches before it stay, and [`next_offset`](Self::next_offset) is the offset after them.
+    /// The error of the first damaged batch. The batches before it stay, and
+    /// [`next_offset`](Self::next_offset) is the offset after them.
     pub(super) fn verify(&mut self, check_crcs: bool) -> Result<(), Error> {
-        // The batches share their memory either with the whole response, or with the other batches of this partition.
+        // The batches share their memory either with the whole response, or with the other batches
+        // of this partition.
         let is_beside_aborted_records = match self.response {
             Some(response) => response.has_aborted_transactions,
             None => !self.aborted.is_empty(),
@@ -340,8 +371,9 @@ impl FetchedBatches {
             is_visible(batch, &mut ongoing)
         });
 
-        // Suppose that each response has 1 MB of aborted records and one committed record. A batch handler that collects 1,000 of these
-        // would hold 1 GB. Few responses have aborted transactions, so the copy costs little.
+        // Suppose that each response has 1 MB of aborted records and one committed record. A batch
+        // handler that collects 1,000 of these would hold 1 GB. Few responses have aborted
+        // transactions, so the copy costs little.
         if is_beside_aborted_records {
             self.copy_batches();
         }
@@ -352,7 +384,8 @@ impl FetchedBatches {
     }
 }
 
-/// Whether an application may see the records of a batch. `aborted` contains the producers whose current transaction was aborted.
+/// Whether an application may see the records of a batch. `aborted` contains the producers whose
+/// current transaction was aborted.
 fn is_visible(batch: &RecordBatch, aborted: &mut BTreeSet<i64>) -> bool {
     let header = batch.header();
     if batch.is_control() {
@@ -364,7 +397,8 @@ fn is_visible(batch: &RecordBatch, aborted: &mut BTreeSet<i64>) -> bool {
     !(header.attributes.is_transactional() && aborted.contains(&header.producer_id))
 }
 
-/// The poll that has returned some batches. The application decodes records only after the poll has moved the position.
+/// The poll that has returned some batches. The application decodes records only after the poll has
+/// moved the position.
 #[derive(Clone, Debug, Default)]
 pub struct BatchOrigin {
     pub(super) buffer: Option<Weak<dyn StopPartition>>,
@@ -372,8 +406,9 @@ pub struct BatchOrigin {
     pub(super) lease: Option<StreamLease>,
 }
 
-/// A stream takes many records in a poll, but returns them one by one. It shares the offset of the next one with the buffer, so that the
-/// position follows without a lock, and so that a seek, a pause or a revocation can take the rest back.
+/// A stream takes many records in a poll, but returns them one by one. It shares the offset of the
+/// next one with the buffer, so that the position follows without a lock, and so that a seek, a
+/// pause or a revocation can take the rest back.
 #[derive(Clone, Debug)]
 pub(super) struct StreamLease(Arc<AtomicI64>);
 
@@ -394,8 +429,8 @@ impl StreamLease {
     }
 }
 
-/// The topic and the assignment from which a record was read. The default value is used for a plain offset that does not come from a
-/// record.
+/// The topic and the assignment from which a record was read. The default value is used for a plain
+/// offset that does not come from a record.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecordOrigin {
     pub(super) topic_id: Uuid,
@@ -417,21 +452,24 @@ impl PartialEq for RecordOrigin {
 
 impl Eq for RecordOrigin {}
 
-/// The consumer's buffer, as the batches see it. The buffer holds the batches, so this trait avoids a circular dependency.
+/// The consumer's buffer, as the batches see it. The buffer holds the batches, so this trait avoids
+/// a circular dependency.
 pub(super) trait StopPartition: Send + Sync {
     fn stop_at(&self, id: FetchId, partition: &TopicPartition, offset: i64);
 }
 
 impl BatchOrigin {
-    /// Moves the position within the records of a [stream's](super::ConsumerHandle::set_streaming) poll, without a lock. Returns false after
-    /// a seek, a pause or a revocation: the stream must then drop these records.
+    /// Moves the position within the records of a [stream's](super::ConsumerHandle::set_streaming)
+    /// poll, without a lock. Returns false after a seek, a pause or a revocation: the stream must
+    /// then drop these records.
     #[inline]
     pub fn advance_stream(&self, next_offset: i64) -> bool {
         let Some(lease) = &self.lease else { return false };
         lease.0.fetch_max(next_offset, Ordering::Relaxed) != StreamLease::ENDED
     }
 
-    /// Moves the position back to a record that cannot be decoded, and stops the partition until a seek (behaviour consumer_27).
+    /// Moves the position back to a record that cannot be decoded, and stops the partition until a
+    /// seek (behaviour consumer_27).
     ///
     /// Does nothing if the partition has had a seek or a new assignment since the poll.
     pub fn stop_at(&self, partition: &TopicPartition, offset: i64) {
@@ -441,8 +479,8 @@ impl BatchOrigin {
     }
 }
 
-/// Up to this size, a partition's batches are copied out of the response immediately. That costs little compared with the other work for a
-/// partition.
+/// Up to this size, a partition's batches are copied out of the response immediately. That costs
+/// little compared with the other work for a partition.
 pub(super) const COPIED_SLICE_MAX: usize = 4 << 10;
 
 /// A fetch response whose memory the batches of its partitions share.
@@ -459,13 +497,14 @@ pub(super) struct SharedResponse {
 impl SharedResponse {
     pub(super) fn new(number: u64, node: NodeId, size: usize, response: &FetchResponse) -> Self {
         let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let mut aborted = partitions.flat_map(|partition| partition.aborted_transactions.iter().flatten());
+        let mut aborted =
+            partitions.flat_map(|partition| partition.aborted_transactions.iter().flatten());
         Self { number, node, size, has_aborted_transactions: aborted.next().is_some() }
     }
 }
 
-/// A search for sparse responses visits all partitions. To amortize that cost, it runs only after this many bytes per partition have been
-/// received.
+/// A search for sparse responses visits all partitions. To amortize that cost, it runs only after
+/// this many bytes per partition have been received.
 const SEARCH_BYTES_PER_PARTITION: usize = 1 << 10;
 
 /// Decides when a holder of unread batches searches for [`SparseResponses`].
@@ -477,10 +516,11 @@ pub(super) struct ResponseCompactor {
 }
 
 impl ResponseCompactor {
-    /// Returns whether to search before `next` is queued. If only part of a response were queued, a search would mistake it for a sparse
-    /// one.
+    /// Returns whether to search before `next` is queued. If only part of a response were queued, a
+    /// search would mistake it for a sparse one.
     pub(super) fn is_due(&mut self, next: &FetchedBatches, partitions: usize) -> bool {
-        let Some(response) = next.response.filter(|response| response.number > self.newest_number) else {
+        let Some(response) = next.response.filter(|response| response.number > self.newest_number)
+        else {
             return false;
         };
         self.newest_number = response.number;
@@ -498,15 +538,22 @@ impl ResponseCompactor {
 pub(super) struct SparseResponses(BTreeSet<SharedResponse>);
 
 impl SparseResponses {
-    /// Searches all batches of a holder. Skips the newest sparse response of each broker, because the application may be reading it.
+    /// Searches all batches of a holder. Skips the newest sparse response of each broker, because
+    /// the application may be reading it.
     pub(super) fn find<'a>(held: impl Iterator<Item = &'a FetchedBatches>) -> Self {
         let mut needed: BTreeMap<SharedResponse, usize> = BTreeMap::new();
         for (response, size) in held.filter_map(|fetched| Some((fetched.response?, fetched.size))) {
             *needed.entry(response).or_default() += size;
         }
-        let sparse = needed.into_iter().rev().filter(|(response, bytes)| *bytes < response.size / 2);
+        let sparse =
+            needed.into_iter().rev().filter(|(response, bytes)| *bytes < response.size / 2);
         let mut nodes = BTreeSet::new();
-        Self(sparse.map(|(response, _)| response).filter(|response| !nodes.insert(response.node)).collect())
+        Self(
+            sparse
+                .map(|(response, _)| response)
+                .filter(|response| !nodes.insert(response.node))
+                .collect(),
+        )
     }
 
     /// Copies batches if they are part of a sparse response.
@@ -535,7 +582,12 @@ pub(super) mod tests {
 
     fn read(from: i64, records: Vec<u8>) -> (FetchedBatches, Option<Error>) {
         let data = PartitionData { records: Some(records.into()), ..Default::default() };
-        FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, FetchPosition::new(from), data)
+        FetchedBatches::read(
+            TopicPartition::new("t", 0),
+            Uuid::ZERO,
+            FetchPosition::new(from),
+            data,
+        )
     }
 
     /// Otherwise the consumer would fetch the same bytes again and again.
@@ -571,11 +623,16 @@ pub(super) mod tests {
         let (mut fetched, error) = read(10, [batch_at(10), damaged, batch_at(12)].concat());
         assert!(error.is_none(), "the driver checks only the headers");
         let error = fetched.verify(true).expect_err("a wrong checksum");
-        assert_eq!((error.kind(), error.offset()), (crate::error::ErrorKind::Corrupt, Some(11)), "{error}");
+        assert_eq!(
+            (error.kind(), error.offset()),
+            (crate::error::ErrorKind::Corrupt, Some(11)),
+            "{error}"
+        );
         assert_eq!((fetched.next_offset, fetched.batches.len()), (11, 1));
     }
 
-    /// Producers 1 and 2 write alternately. The first transaction of producer 1 is aborted, the next one is committed.
+    /// Producers 1 and 2 write alternately. The first transaction of producer 1 is aborted, the
+    /// next one is committed.
     #[test]
     fn consumer_28_aborted_and_control_batches_are_left_out() {
         let data = |base_offset, producer_id| {
@@ -587,13 +644,25 @@ pub(super) mod tests {
             batch[..8].copy_from_slice(&base_offset.to_be_bytes());
             batch
         };
-        let log = [data(0, 1), data(1, 2), end(2, 1, false), data(3, 1), end(4, 2, true), end(5, 1, true)];
+        let log = [
+            data(0, 1),
+            data(1, 2),
+            end(2, 1, false),
+            data(3, 1),
+            end(4, 2, true),
+            end(5, 1, true),
+        ];
         let aborted = AbortedTransaction { producer_id: 1, first_offset: 0 };
         for (aborted, visible) in [(Some(vec![aborted]), vec![1, 3]), (None, vec![0, 1, 3])] {
             let records = Some(log.concat().into());
-            let data = PartitionData { records, aborted_transactions: aborted, ..Default::default() };
-            let (mut fetched, error) =
-                FetchedBatches::read(TopicPartition::new("t", 0), Uuid::ZERO, FetchPosition::new(0), data);
+            let data =
+                PartitionData { records, aborted_transactions: aborted, ..Default::default() };
+            let (mut fetched, error) = FetchedBatches::read(
+                TopicPartition::new("t", 0),
+                Uuid::ZERO,
+                FetchPosition::new(0),
+                data,
+            );
             assert!(error.is_none() && fetched.verify(true).is_ok());
             let offsets: Vec<_> = fetched.batches.iter().map(AnyRecordBatch::base_offset).collect();
             assert_eq!(offsets, visible);

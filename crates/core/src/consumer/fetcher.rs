@@ -16,7 +16,9 @@ use super::fetch_session_handler::{FetchSessionHandler, PartitionFetch};
 use super::fetched_batches::SharedResponse;
 use super::missing_topics::{MissingTopics, refused_topics};
 use super::offset_query::is_retriable_failure;
-use super::{ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, ResetReason, errors};
+use super::{
+    ConsumerConfig, ConsumerState, FetchState, FetchedBatches, IsolationLevel, ResetReason, errors,
+};
 use crate::client::{Completion, RequestManager, Turn};
 use crate::cluster::{Node, NodeId, PartitionInfo, TopicPartition};
 use crate::error::Error;
@@ -24,18 +26,21 @@ use crate::invariant::bug;
 use crate::metadata::{LeaderHint, MetadataChange, RefreshReason};
 use crate::metrics::Traffic;
 use crate::network::{
-    ClientRequest, FetchBounds, FetchSample, Lane, NodeStateChange, PARTITION_FETCH_BYTES, RequestToken,
-    StateChange,
+    ClientRequest, FetchBounds, FetchSample, Lane, NodeStateChange, PARTITION_FETCH_BYTES,
+    RequestToken, StateChange,
 };
 use crate::time::Instant;
 use crate::warnings::{Activity, FailureStreak};
 
-/// The minimum wait time of a fetch that omits a partition because that partition's reader is behind.
+/// The minimum wait time of a fetch that omits a partition because that partition's reader is
+/// behind.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 
-/// After this many consecutive fetches without a response, a warning names their size as a possible cause.
+/// After this many consecutive fetches without a response, a warning names their size as a possible
+/// cause.
 const SIZE_ADVICE_AFTER_FAILURES: u32 = 6;
-const SIZE_ADVICE: &str = "; fetches keep failing even at a smaller size: check whether a proxy closes connections that carry a large batch";
+const SIZE_ADVICE: &str = "; fetches keep failing even at a smaller size: check whether a proxy \
+    closes connections that carry a large batch";
 
 /// Sends fetches to the leaders of the assigned partitions, and puts the records into the
 /// [`FetchBuffer`](super::FetchBuffer).
@@ -48,8 +53,8 @@ pub(super) struct Fetcher {
     missing_topics: MissingTopics,
     /// When to mark the topics as used again. Otherwise the metadata would drop them.
     touch_topics_at: Instant,
-    /// Until this time, fetches do not contain client.rack. Otherwise the leader would name the unresponsive
-    /// follower again.
+    /// Until this time, fetches do not contain client.rack. Otherwise the leader would name the
+    /// unresponsive follower again.
     name_rack_at: Instant,
     /// The version of the metadata whose topic errors were reported.
     metadata_version: u64,
@@ -72,7 +77,8 @@ struct NodeFetch {
     retry_at: Instant,
     /// When a partition last left the session because its reader was behind.
     reader_behind_at: Option<Instant>,
-    /// The partitions of the next fetch that have not appeared in any response since their assignment or seek.
+    /// The partitions of the next fetch that have not appeared in any response since their
+    /// assignment or seek.
     unreported: BTreeSet<TopicPartition>,
     /// Like `unreported`, but for the in-flight fetch if that is incremental.
     unreported_in_flight: BTreeSet<TopicPartition>,
@@ -101,8 +107,8 @@ impl Fetcher {
         }
     }
 
-    /// Adds a partition to the session of the broker from which it can be fetched now, and removes it from
-    /// any other session.
+    /// Adds a partition to the session of the broker from which it can be fetched now, and removes
+    /// it from any other session.
     fn place(&mut self, partition: TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         if turn.state.subscription.get(&partition).is_some() {
             self.missing_topics.check(&partition.topic, &turn.client.metadata);
@@ -112,7 +118,9 @@ impl Fetcher {
         }
         connect_early(&partition, turn);
         let mut target = target_of(&partition, turn);
-        if let Some((node, _)) = target.take_if(|(node, _)| turn.state.buffer.is_behind(&partition, *node)) {
+        if let Some((node, _)) =
+            target.take_if(|(node, _)| turn.state.buffer.is_behind(&partition, *node))
+        {
             self.nodes.entry(node).or_default().reader_behind_at = Some(turn.now);
         }
         let before = self.placed.get(&partition).copied();
@@ -135,8 +143,8 @@ impl Fetcher {
         }
     }
 
-    /// Resets the position (auto.offset.reset) when a topic was deleted and recreated, because it belongs
-    /// to the old log.
+    /// Resets the position (auto.offset.reset) when a topic was deleted and recreated, because it
+    /// belongs to the old log.
     fn leave_deleted_log(&self, partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
         let Some(known) = turn.state.subscription.get(partition) else { return };
         let topic_id = known.wanted_topic_id(&partition.topic, turn.client.metadata.cluster());
@@ -155,8 +163,8 @@ impl Fetcher {
         }
     }
 
-    /// Sends a fetch to a broker if none is in flight and there is room for the response. Returns when to call this again, if no
-    /// event comes before.
+    /// Sends a fetch to a broker if none is in flight and there is room for the response. Returns
+    /// when to call this again, if no event comes before.
     fn fetch(&mut self, id: NodeId, turn: &mut Turn<'_, ConsumerState>) -> Instant {
         let brokers = self.nodes.len();
         let Some(node) = self.nodes.get_mut(&id) else {
@@ -174,7 +182,8 @@ impl Fetcher {
             return node.retry_at;
         }
         let config = &self.config;
-        // If the buffer is full, no timer is needed: the application wakes the driver when it has read enough.
+        // If the buffer is full, no timer is needed: the application wakes the driver when it has
+        // read enough.
         let Some(room) = turn.state.buffer.room(id, brokers) else { return Instant::FAR_FUTURE };
         if !turn.client.network.ready(lane, turn.now) {
             return turn.client.network.poll_delay(lane, turn.now);
@@ -182,20 +191,23 @@ impl Fetcher {
         if !turn.client.network.can_send(lane, turn.now) {
             return Instant::FAR_FUTURE;
         }
-        // A reader that was behind a moment ago will soon need records again. Keep this fetch short, so that the reader does not have to
-        // wait for a long poll of idle partitions.
+        // A reader that was behind a moment ago will soon need records again. Keep this fetch
+        // short, so that the reader does not have to wait for a long poll of idle partitions.
         let wait = node.reader_behind_at.map_or(Duration::MAX, |at| (turn.now - at).max(WAIT_MIN));
         let min_response = usize::try_from(config.fetch_min_bytes).unwrap_or(0);
         let sizes = turn.client.network.sizes(lane).fetch_sizes(FetchBounds {
             min_response,
             max_response: room,
-            partition: config.max_partition_fetch_bytes.map(|bytes| usize::try_from(bytes).unwrap_or(0)),
+            partition: config
+                .max_partition_fetch_bytes
+                .map(|bytes| usize::try_from(bytes).unwrap_or(0)),
             max_grown_partition: turn.state.buffer.reader_share(),
         });
         let fetch_bytes = sizes.response.min(sizes.partition.saturating_mul(node.session.len()));
         let mut request = FetchRequest {
             replica_id: -1,
-            max_wait_ms: i32::try_from(config.fetch_max_wait.min(wait).as_millis()).unwrap_or(i32::MAX),
+            max_wait_ms: i32::try_from(config.fetch_max_wait.min(wait).as_millis())
+                .unwrap_or(i32::MAX),
             min_bytes: config.fetch_min_bytes,
             max_bytes: i32::try_from(sizes.response).unwrap_or(i32::MAX),
             isolation_level: config.isolation_level.to_wire(),
@@ -204,8 +216,9 @@ impl Fetcher {
         if turn.now >= self.name_rack_at {
             request.rack_id.clone_from(&config.rack);
         }
-        let newest =
-            node.session.next_request(i32::try_from(sizes.partition).unwrap_or(i32::MAX), &mut request);
+        let newest = node
+            .session
+            .next_request(i32::try_from(sizes.partition).unwrap_or(i32::MAX), &mut request);
         node.unreported_in_flight = std::mem::take(&mut node.unreported);
         if !node.session.is_incremental() {
             for partition in std::mem::take(&mut node.unreported_in_flight) {
@@ -222,11 +235,13 @@ impl Fetcher {
         let is_replaceable =
             sizes.response > PARTITION_FETCH_BYTES && min_response <= PARTITION_FETCH_BYTES / 2;
         let token = turn.client.send(lane, request, turn.now).ok();
-        node.in_flight = token.map(|token| FetchInFlight { token, sent_at: turn.now, is_replaceable });
+        node.in_flight =
+            token.map(|token| FetchInFlight { token, sent_at: turn.now, is_replaceable });
         Instant::FAR_FUTURE
     }
 
-    /// Reports the topics that brokers refuse to describe. Their partitions have no leader, so they get no error from a fetch.
+    /// Reports the topics that brokers refuse to describe. Their partitions have no leader, so they
+    /// get no error from a fetch.
     fn report_topic_errors(&mut self, turn: &Turn<'_, ConsumerState>) {
         let metadata = &turn.client.metadata;
         if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
@@ -256,16 +271,17 @@ impl Fetcher {
         }
     }
 
-    /// Reads from the follower that a leader has named, if it can be reached. Otherwise fetches do not contain client.rack for a
-    /// while, so that the leader does not name it again.
+    /// Reads from the follower that a leader has named, if it can be reached. Otherwise fetches do
+    /// not contain client.rack for a while, so that the leader does not name it again.
     fn read_from_follower(
         &mut self,
         partition: &TopicPartition,
         follower: NodeId,
         turn: &mut Turn<'_, ConsumerState>,
     ) {
-        // Stay with the follower for at least two long polls: the one in flight and the next. Otherwise we might never get records, because
-        // a response that arrives after we have returned to the leader is dropped.
+        // Stay with the follower for at least two long polls: the one in flight and the next.
+        // Otherwise we might never get records, because a response that arrives after we have
+        // returned to the leader is dropped.
         let two_fetches = (self.config.fetch_max_wait + self.config.client.request_timeout) * 2;
         let valid_until = turn.now + self.config.client.metadata_max_age.max(two_fetches);
         let info = turn.client.metadata.cluster().partition(&partition.topic, partition.partition);
@@ -284,7 +300,8 @@ impl Fetcher {
         turn: &mut Turn<'_, ConsumerState>,
     ) {
         let id = shared.node;
-        let endpoints: Vec<Node> = response.node_endpoints.into_iter().filter_map(node_of).collect();
+        let endpoints: Vec<Node> =
+            response.node_endpoints.into_iter().filter_map(node_of).collect();
         let (mut totals, mut sample) = (FetchTotals::default(), FetchSample::default());
         let is_distant = turn.client.network.sizes((id, Lane::Fetch)).is_distant();
         for topic in response.responses {
@@ -296,33 +313,45 @@ impl Fetcher {
                 }
                 let index = data.partition_index;
                 let session = self.nodes.get(&id).map(|node| &node.session);
-                let requested =
-                    session.and_then(|session| session.requested(&topic.topic, topic.topic_id, index));
+                let requested = session
+                    .and_then(|session| session.requested(&topic.topic, topic.topic_id, index));
                 // If the response contains a partition twice, ignore the second one.
                 let is_current = |partition: &TopicPartition, offset| {
                     turn.state.subscription.get(partition).is_some_and(|known| {
                         known.state == FetchState::Fetching && known.position.offset == offset
                     })
                 };
-                if let Some((partition, _)) = requested.filter(|(partition, at)| is_current(partition, *at)) {
+                if let Some((partition, _)) =
+                    requested.filter(|(partition, at)| is_current(partition, *at))
+                {
                     turn.state.subscription.mark_reported(&partition);
                     if data.error_code.is_ok() && data.preferred_read_replica >= 0 {
                         self.read_from_follower(&partition, data.preferred_read_replica, turn);
                         continue;
                     }
-                    if let Some(records) = data.records.as_ref().filter(|records| !records.is_empty()) {
+                    if let Some(records) =
+                        data.records.as_ref().filter(|records| !records.is_empty())
+                    {
                         sample.add(records);
-                        sample.was_awaited =
-                            sample.was_awaited || is_distant && turn.state.buffer.is_awaited(&partition);
+                        sample.was_awaited = sample.was_awaited
+                            || is_distant && turn.state.buffer.is_awaited(&partition);
                     }
-                    handle_partition(shared, &partition, topic.topic_id, data, &endpoints, &mut totals, turn);
+                    handle_partition(
+                        shared,
+                        &partition,
+                        topic.topic_id,
+                        data,
+                        &endpoints,
+                        &mut totals,
+                        turn,
+                    );
                 }
             }
         }
         turn.client.network.note_fetched_records(id, sample, took);
         if let Some(node) = self.nodes.get_mut(&id) {
-            // An incremental response omits unchanged partitions, even newly assigned ones. Only a full fetch tells us their high
-            // watermark.
+            // An incremental response omits unchanged partitions, even newly assigned ones. Only a
+            // full fetch tells us their high watermark.
             if std::mem::take(&mut node.unreported_in_flight).iter().any(|partition| {
                 turn.state.subscription.get(partition).is_some_and(|known| !known.is_reported)
             }) {
@@ -359,7 +388,8 @@ fn handle_partition(
             report_failure(partition, cause, turn);
         }
     }
-    // After an error from a follower, retry at the leader, because the follower might not have the newest records yet.
+    // After an error from a follower, retry at the leader, because the follower might not have the
+    // newest records yet.
     if !data.error_code.is_ok() && turn.state.subscription.read_from_leader(partition) {
         return retry_later(partition, turn);
     }
@@ -368,17 +398,20 @@ fn handle_partition(
         ErrorCode::OFFSET_OUT_OF_RANGE => {
             return turn.state.subscription.await_reset(partition, ResetReason::OutOfRange);
         }
-        // A refresh does not help: the broker lags behind the metadata, or has a problem of its own.
+        // A refresh does not help: the broker lags behind the metadata, or has a problem of its
+        // own.
         code @ ErrorCode::UNKNOWN_LEADER_EPOCH => {
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
-        // Java's consumer only logs an unknown error code, whereas librdkafka reports it to the application, as the last match arm does.
+        // Java's consumer only logs an unknown error code, whereas librdkafka reports it to the
+        // application, as the last match arm does.
         code if code.is_unknown() && !turn.state.buffer.handling().is_librdkafka() => {
             tracing::info!(%partition, %code, "the fetch failed and will be retried");
             return retry_later(partition, turn);
         }
-        // The leader may be unable to read its disk for a long time, so the application must learn of it. But another leader may succeed.
+        // The leader may be unable to read its disk for a long time, so the application must learn
+        // of it. But another leader may succeed.
         ErrorCode::CORRUPT_MESSAGE => {
             turn.state.report(partition, errors::corrupt_message(partition, position.offset));
             return retry_later(partition, turn);
@@ -420,20 +453,27 @@ fn retry_later(partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
     turn.state.subscription.retry_later(partition, turn.client.backoff(), turn.now);
 }
 
-fn report_failure(partition: &TopicPartition, cause: impl Display, turn: &mut Turn<'_, ConsumerState>) {
+fn report_failure(
+    partition: &TopicPartition,
+    cause: impl Display,
+    turn: &mut Turn<'_, ConsumerState>,
+) {
     turn.state.subscription.report_failure(partition, cause, turn.client.warnings(), turn.now);
 }
 
 fn is_online(partition: Option<&PartitionInfo>, replica: NodeId) -> bool {
-    partition
-        .is_some_and(|info| info.replicas.contains(&replica) && !info.offline_replicas.contains(&replica))
+    partition.is_some_and(|info| {
+        info.replicas.contains(&replica) && !info.offline_replicas.contains(&replica)
+    })
 }
 
-/// Connects to the leader while the start of a partition is looked up. That saves the time of a handshake (behaviour consumer_78).
+/// Connects to the leader while the start of a partition is looked up. That saves the time of a
+/// handshake (behaviour consumer_78).
 fn connect_early(partition: &TopicPartition, turn: &mut Turn<'_, ConsumerState>) {
     let state = turn.state.subscription.get(partition).map(|known| known.state);
     if matches!(state, Some(FetchState::AwaitCommitted | FetchState::AwaitOffset(_)))
-        && let Some(leader) = turn.client.metadata.cluster().leader(&partition.topic, partition.partition)
+        && let Some(leader) =
+            turn.client.metadata.cluster().leader(&partition.topic, partition.partition)
     {
         turn.client.network.ready((leader.id, Lane::Fetch), turn.now);
     }
@@ -452,18 +492,27 @@ fn target_of(
     let cluster = turn.client.metadata.cluster();
     let topic_id = known.wanted_topic_id(&partition.topic, cluster);
     // Either the next assignment revokes the partition, or the metadata is outdated.
-    if cluster.topic_id(&partition.topic).is_some_and(|current| !current.is_zero() && current != topic_id) {
+    if cluster
+        .topic_id(&partition.topic)
+        .is_some_and(|current| !current.is_zero() && current != topic_id)
+    {
         turn.client.metadata.request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
-        report_failure(partition, "the assignment and the metadata have different ids for the topic", turn);
+        report_failure(
+            partition,
+            "the assignment and the metadata have different ids for the topic",
+            turn,
+        );
         retry_later(partition, turn);
         return None;
     }
     let info = cluster.partition(&partition.topic, partition.partition);
     let leader_epoch = info.and_then(|info| info.leader_epoch);
-    let follower = known
-        .read_replica(turn.now)
-        .filter(|replica| is_online(info, *replica) && !turn.client.network.is_unresponsive(*replica));
-    let Some(leader) = cluster.leader(&partition.topic, partition.partition).map(|leader| leader.id) else {
+    let follower = known.read_replica(turn.now).filter(|replica| {
+        is_online(info, *replica) && !turn.client.network.is_unresponsive(*replica)
+    });
+    let Some(leader) =
+        cluster.leader(&partition.topic, partition.partition).map(|leader| leader.id)
+    else {
         if let Some(cause) = turn.client.metadata.missing_leader_cause(partition) {
             report_failure(partition, cause, turn);
         }
@@ -473,7 +522,11 @@ fn target_of(
     };
     if turn.state.subscription.is_leader_replaced(partition, leader_epoch, turn.now) {
         turn.client.metadata.request_update(RefreshReason::OlderEpoch);
-        report_failure(partition, "the metadata has an older leader epoch than the last records", turn);
+        report_failure(
+            partition,
+            "the metadata has an older leader epoch than the last records",
+            turn,
+        );
         retry_later(partition, turn);
         return None;
     }
@@ -508,48 +561,64 @@ impl RequestManager<ConsumerState> for Fetcher {
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ConsumerState>) {
         if self.close_at.is_some() {
             let closing = self.nodes.values_mut().map(|node| &mut node.closing);
-            return closing.for_each(|closing| *closing = closing.filter(|token| *token != completion.token));
+            return closing
+                .for_each(|closing| *closing = closing.filter(|token| *token != completion.token));
         }
-        let is_of = |node: &NodeFetch| node.in_flight.is_some_and(|fetch| fetch.token == completion.token);
+        let is_of =
+            |node: &NodeFetch| node.in_flight.is_some_and(|fetch| fetch.token == completion.token);
         let Some((id, node)) = self.nodes.iter_mut().find(|(_, node)| is_of(node)) else { return };
         let id = *id;
         let took = node.in_flight.take().map_or(Duration::ZERO, |fetch| turn.now - fetch.sent_at);
-        let (error, is_session_lost) = match turn.client.decode::<FetchRequest>(&completion, turn.now) {
-            Ok(response) => match node.session.handle_response(&response) {
-                Ok(()) => {
-                    node.failures = 0;
-                    node.streak.end();
-                    self.responses += 1;
-                    let size = completion.result.as_ref().map_or(0, |response| response.body.len());
-                    let shared = SharedResponse::new(self.responses, id, size, &response);
-                    return self.handle_response(shared, response, took, turn);
-                }
-                Err(code) => {
-                    if !code.is_unknown() && !code.is_retriable() {
-                        for partition in node.session.partitions() {
-                            turn.state
-                                .report(partition, errors::fetch_failed(partition, Error::from_code(code)));
+        let (error, is_session_lost) =
+            match turn.client.decode::<FetchRequest>(&completion, turn.now) {
+                Ok(response) => match node.session.handle_response(&response) {
+                    Ok(()) => {
+                        node.failures = 0;
+                        node.streak.end();
+                        self.responses += 1;
+                        let size =
+                            completion.result.as_ref().map_or(0, |response| response.body.len());
+                        let shared = SharedResponse::new(self.responses, id, size, &response);
+                        return self.handle_response(shared, response, took, turn);
+                    }
+                    Err(code) => {
+                        if !code.is_unknown() && !code.is_retriable() {
+                            for partition in node.session.partitions() {
+                                turn.state.report(
+                                    partition,
+                                    errors::fetch_failed(partition, Error::from_code(code)),
+                                );
+                            }
                         }
+                        (Error::from_code(code), is_session_error(code))
                     }
-                    (Error::from_code(code), is_session_error(code))
-                }
-            },
-            Err(failure) => {
-                node.session.restart();
-                if !is_retriable_failure(&failure) {
-                    for partition in node.session.partitions() {
-                        turn.state.fail(partition, errors::fetch_failed(partition, failure.clone().into()));
+                },
+                Err(failure) => {
+                    node.session.restart();
+                    if !is_retriable_failure(&failure) {
+                        for partition in node.session.partitions() {
+                            turn.state.fail(
+                                partition,
+                                errors::fetch_failed(partition, failure.clone().into()),
+                            );
+                        }
+                        return;
                     }
-                    return;
+                    (failure.into(), false)
                 }
-                (failure.into(), false)
-            }
-        };
+            };
         tracing::debug!(node = id, %error, "a fetch failed and will be retried");
-        let may_be_too_large = completion.result.is_err() && node.failures >= SIZE_ADVICE_AFTER_FAILURES;
+        let may_be_too_large =
+            completion.result.is_err() && node.failures >= SIZE_ADVICE_AFTER_FAILURES;
         let advice = if may_be_too_large { SIZE_ADVICE } else { "" };
         let (subject, cause) = (format_args!("broker {id}"), format_args!("{error}{advice}"));
-        turn.client.warnings().note_failure(&mut node.streak, Activity::Fetch, subject, cause, turn.now);
+        turn.client.warnings().note_failure(
+            &mut node.streak,
+            Activity::Fetch,
+            subject,
+            cause,
+            turn.now,
+        );
         // Request a new session at once, but use the backoff if that fails again.
         if !is_session_lost || node.failures > 0 {
             node.retry_at = turn.now + turn.client.backoff().after(node.failures);
@@ -576,14 +645,15 @@ impl RequestManager<ConsumerState> for Fetcher {
         }
     }
 
-    /// Closes the fetch sessions (KIP-227). This uses another connection than the fetches, because the last fetch may
-    /// still wait for records.
+    /// Closes the fetch sessions (KIP-227). This uses another connection than the fetches, because
+    /// the last fetch may still wait for records.
     fn close(&mut self, turn: &mut Turn<'_, ConsumerState>) -> bool {
         if turn.now >= *self.close_at.get_or_insert(turn.now + CLOSE_TIMEOUT) {
             return true;
         }
         let (network, now) = (&turn.client.network, turn.now);
-        self.nodes.retain(|id, _| !network.is_unresponsive(*id) && !network.connection_failed(*id, now));
+        self.nodes
+            .retain(|id, _| !network.is_unresponsive(*id) && !network.connection_failed(*id, now));
         let mut is_done = true;
         for (id, node) in self.nodes.iter_mut() {
             if node.session.is_open() && turn.client.network.ready(*id, now) {
@@ -611,7 +681,12 @@ impl RequestManager<ConsumerState> for Fetcher {
 
 fn node_of(endpoint: NodeEndpoint) -> Option<Node> {
     let port = u16::try_from(endpoint.port).ok()?;
-    Some(Node { id: endpoint.node_id, host: endpoint.host.into(), port, rack: endpoint.rack.map(Arc::from) })
+    Some(Node {
+        id: endpoint.node_id,
+        host: endpoint.host.into(),
+        port,
+        rack: endpoint.rack.map(Arc::from),
+    })
 }
 
 /// Whether the error concerns only the session, not its partitions.

@@ -13,7 +13,8 @@ use crate::time::Instant;
 
 /// Assigned topics that do not exist according to a broker: they were deleted, or not created yet.
 ///
-/// A consumer waits for them without a limit, as in Kafka, unless `milena.missing.topic.timeout.ms` is set.
+/// A consumer waits for them without a limit, as in Kafka, unless `milena.missing.topic.timeout.ms`
+/// is set.
 #[derive(Debug, Default)]
 pub(super) struct MissingTopics {
     /// When a broker first reported it.
@@ -31,17 +32,23 @@ impl MissingTopics {
         }
     }
 
-    /// Removes and returns the topics that were missing for `timeout`. The last response must also say that the topic is missing: a broker
-    /// may not know all topics for a moment after its restart.
+    /// Removes and returns the topics that were missing for `timeout`. The last response must also
+    /// say that the topic is missing: a broker may not know all topics for a moment after its
+    /// restart.
     ///
-    /// The response that starts the wait never ends it, even if `timeout` is zero. So each error needs a new response, and the backoff of
-    /// the metadata refresh limits how often it repeats. Otherwise an application that seeks after each error would spin.
-    pub(super) fn take_expired(&mut self, timeout: Option<Duration>, metadata: &Metadata) -> Vec<Arc<str>> {
+    /// The response that starts the wait never ends it, even if `timeout` is zero. So each error
+    /// needs a new response, and the backoff of the metadata refresh limits how often it repeats.
+    /// Otherwise an application that seeks after each error would spin.
+    pub(super) fn take_expired(
+        &mut self,
+        timeout: Option<Duration>,
+        metadata: &Metadata,
+    ) -> Vec<Arc<str>> {
         let mut expired = Vec::new();
         self.since.retain(|topic, since| {
             let Some(answered_at) = metadata.missing_topic_answered_at(topic) else { return false };
-            let is_expired =
-                answered_at > *since && timeout.is_some_and(|timeout| answered_at >= *since + timeout);
+            let is_expired = answered_at > *since
+                && timeout.is_some_and(|timeout| answered_at >= *since + timeout);
             if is_expired {
                 expired.push(Arc::clone(topic));
             }
@@ -54,23 +61,32 @@ impl MissingTopics {
 /// Returns the topics that brokers refuse to describe, with the reason.
 pub(super) fn refused_topics(metadata: &Metadata) -> impl Iterator<Item = (&Arc<str>, ErrorCode)> {
     let cluster = metadata.cluster();
-    let denied = cluster.unauthorized_topics().map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    let denied =
+        cluster.unauthorized_topics().map(|topic| (topic, ErrorCode::TOPIC_AUTHORIZATION_FAILED));
     denied.chain(cluster.invalid_topics().map(|topic| (topic, ErrorCode::INVALID_TOPIC_EXCEPTION)))
 }
 
-/// Notices brokers whose metadata has no topic ids, for the groups whose coordinators assign partitions by topic id: share groups and those
-/// of KIP-848. A member cannot tell which topic such an assignment means, so it would wait forever without this error.
+/// Notices brokers whose metadata has no topic ids, for the groups whose coordinators assign
+/// partitions by topic id: share groups and those of KIP-848. A member cannot tell which topic such
+/// an assignment means, so it would wait forever without this error.
 #[derive(Debug, Default)]
 pub(super) struct TopicIdCheck {
     is_reported: bool,
 }
 
 impl TopicIdCheck {
-    /// Returns an error when a topic first lacks its id. The member stays in its group, and reads the topic as soon as a broker reports the id.
+    /// Returns an error when a topic first lacks its id. The member stays in its group, and reads
+    /// the topic as soon as a broker reports the id.
     pub(super) fn check(&mut self, metadata: &Metadata) -> Option<Error> {
-        let without_id =
-            metadata.cluster().topics().find(|topic| topic.id.is_zero() && !topic.partitions.is_empty());
+        let without_id = metadata
+            .cluster()
+            .topics()
+            .find(|topic| topic.id.is_zero() && !topic.partitions.is_empty());
         let was_reported = std::mem::replace(&mut self.is_reported, without_id.is_some());
-        if was_reported { None } else { without_id.map(|topic| errors::topic_id_missing(&topic.name)) }
+        if was_reported {
+            None
+        } else {
+            without_id.map(|topic| errors::topic_id_missing(&topic.name))
+        }
     }
 }

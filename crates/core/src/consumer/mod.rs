@@ -1,11 +1,13 @@
 //! The consumer: reads partitions, and looks up their offsets.
 //!
-//! Kafka: `AsyncKafkaConsumer` with its request managers. Members of a group have additional managers, see [`group`].
+//! Kafka: `AsyncKafkaConsumer` with its request managers. Members of a group have additional
+//! managers, see [`group`].
 //!
-//! Start with [`ConsumerHandle`]. The application changes its partitions in the `FetchBuffer`, and takes its records from there. The
-//! driver follows in the `SubscriptionState`: the `OffsetsManager` finds and validates the position of each partition, and the `Fetcher`
-//! then fills the buffer. The `PartitionOffsets` of each partition decide what commits contain.
-//! Members of share groups have a buffer and managers of their own, see [`share`].
+//! Start with [`ConsumerHandle`]. The application changes its partitions in the `FetchBuffer`, and
+//! takes its records from there. The driver follows in the `SubscriptionState`: the
+//! `OffsetsManager` finds and validates the position of each partition, and the `Fetcher` then
+//! fills the buffer. The `PartitionOffsets` of each partition decide what commits contain. Members
+//! of share groups have a buffer and managers of their own, see [`share`].
 
 mod config;
 mod consumer_handle;
@@ -49,7 +51,9 @@ use fetcher::Fetcher;
 use group::{GroupMetadata, MemberState};
 use offsets_manager::OffsetsManager;
 use partition_offsets::PartitionOffsets;
-use subscription_state::{FetchId, FetchPosition, FetchStart, FetchState, ResetReason, SubscriptionState};
+use subscription_state::{
+    FetchId, FetchPosition, FetchStart, FetchState, ResetReason, SubscriptionState,
+};
 
 /// The maximum number of requests in flight to one broker: one fetch, and lookups of offsets.
 const IN_FLIGHT_MAX: usize = 100;
@@ -64,7 +68,8 @@ pub struct ConsumerState {
 }
 
 impl ConsumerState {
-    /// Applies the changes of the application's partitions. Returns true if a partition needs its committed offset.
+    /// Applies the changes of the application's partitions. Returns true if a partition needs its
+    /// committed offset.
     fn apply_changes(&mut self) -> bool {
         let mut needs_committed = false;
         for (partition, wanted) in self.buffer.take_changes() {
@@ -82,7 +87,12 @@ impl ConsumerState {
     }
 
     /// Continues a partition at a position that is valid for the leader of this epoch.
-    fn move_to(&mut self, partition: &TopicPartition, position: FetchPosition, leader_epoch: Option<i32>) {
+    fn move_to(
+        &mut self,
+        partition: &TopicPartition,
+        position: FetchPosition,
+        leader_epoch: Option<i32>,
+    ) {
         if let Some(known) = self.subscription.get(partition) {
             self.buffer.set_position(known.id, partition, position, known.topic_id);
             self.subscription.complete(partition, position, leader_epoch);
@@ -116,13 +126,22 @@ impl Drop for ConsumerState {
 pub type ConsumerEngine = ClientEngine<ConsumerState>;
 
 impl ConsumerEngine {
-    /// Creates an engine without assigned partitions, and the application's handle. The consumer creates topics only if
-    /// allow.auto.create.topics is set. `seed` initializes the random numbers.
-    pub fn new(config: &ConsumerConfig, clock: WallClock, seed: u64, now: Instant) -> (Self, ConsumerHandle) {
-        Self::with_group(config, MemberState::default(), clock, seed, now, |engine, handle| (engine, handle))
+    /// Creates an engine without assigned partitions, and the application's handle. The consumer
+    /// creates topics only if allow.auto.create.topics is set. `seed` initializes the random
+    /// numbers.
+    pub fn new(
+        config: &ConsumerConfig,
+        clock: WallClock,
+        seed: u64,
+        now: Instant,
+    ) -> (Self, ConsumerHandle) {
+        Self::with_group(config, MemberState::default(), clock, seed, now, |engine, handle| {
+            (engine, handle)
+        })
     }
 
-    /// `add_group` adds the managers of a member. They close first, so that no leader can delay the last commit.
+    /// `add_group` adds the managers of a member. They close first, so that no leader can delay the
+    /// last commit.
     fn with_group<H>(
         config: &ConsumerConfig,
         group: MemberState,
@@ -143,9 +162,11 @@ impl ConsumerEngine {
         let (engine, client) =
             Self::without_managers(&config.client, MetadataTopics::Wanted, state, seed, now);
         let instance_id = instance_id.unwrap_or_default();
-        for (name, value) in
-            [("client_rack", &*config.rack), ("group_id", &group_id), ("group_instance_id", &instance_id)]
-        {
+        for (name, value) in [
+            ("client_rack", &*config.rack),
+            ("group_id", &group_id),
+            ("group_instance_id", &instance_id),
+        ] {
             client.metrics().lock().describe_client(name, value);
         }
         let (calls, new_calls) = CallQueue::new(client.signal());
@@ -153,7 +174,8 @@ impl ConsumerEngine {
         let (engine, handle) =
             add_group(engine, ConsumerHandle { client, calls, buffer: Arc::clone(&buffer) });
         let engine = engine.with(offsets).with(Fetcher::new(&config));
-        let role = if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
+        let role =
+            if group_id.is_empty() { MetricsRole::Consumer } else { MetricsRole::GroupMember };
         let probe = move |sensors: &mut _| fetch_metrics::probe_positions(&buffer, sensors);
         (engine.with_metrics(role, &config.client, seed, probe), handle)
     }

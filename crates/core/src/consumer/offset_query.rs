@@ -47,7 +47,8 @@ pub(super) struct FoundOffset {
 }
 
 impl FoundOffset {
-    /// Returns the leader epoch if `offset` is the offset that the leader returned, rather than one computed from it.
+    /// Returns the leader epoch if `offset` is the offset that the leader returned, rather than one
+    /// computed from it.
     pub(super) fn epoch_of(self, offset: i64) -> Option<i32> {
         self.offset_epoch.filter(|_| self.offset == Some(offset))
     }
@@ -98,8 +99,14 @@ pub(super) struct OffsetQuery {
 
 impl OffsetQuery {
     /// Adds a partition.
-    pub(super) fn insert(&mut self, partition: TopicPartition, id: FetchId, question: OffsetTarget) {
-        let queried = QueriedPartition { question, id, asked: None, retry: RetrySchedule::default() };
+    pub(super) fn insert(
+        &mut self,
+        partition: TopicPartition,
+        id: FetchId,
+        question: OffsetTarget,
+    ) {
+        let queried =
+            QueriedPartition { question, id, asked: None, retry: RetrySchedule::default() };
         self.partitions.insert(partition, queried);
     }
 
@@ -113,7 +120,8 @@ impl OffsetQuery {
         self.partitions.is_empty()
     }
 
-    /// Sends requests to all leaders that can get one now. Returns when to call it again, if there is no event before.
+    /// Sends requests to all leaders that can get one now. Returns when to call it again, if there
+    /// is no event before.
     pub(super) fn poll(
         &mut self,
         isolation_level: IsolationLevel,
@@ -124,7 +132,8 @@ impl OffsetQuery {
     ) -> Instant {
         let mut check_again_at = Instant::FAR_FUTURE;
         let mut by_leader: BTreeMap<NodeId, Vec<PartitionTarget>> = BTreeMap::new();
-        for (partition, queried) in self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
+        for (partition, queried) in
+            self.partitions.iter_mut().filter(|(_, queried)| queried.asked.is_none())
         {
             if now < queried.retry.next_at {
                 check_again_at = check_again_at.min(queried.retry.next_at);
@@ -138,7 +147,13 @@ impl OffsetQuery {
                 }
                 if let Some(cause) = client.metadata.missing_leader_cause(partition) {
                     let streak = &mut queried.retry.streak;
-                    client.warnings().note_failure(streak, Activity::LookUpOffset, partition, cause, now);
+                    client.warnings().note_failure(
+                        streak,
+                        Activity::LookUpOffset,
+                        partition,
+                        cause,
+                        now,
+                    );
                 }
                 client.metadata.add_topic(&partition.topic, now);
                 queried.retry.back_off(client.backoff(), now);
@@ -147,7 +162,11 @@ impl OffsetQuery {
             };
             let known = cluster.partition(&partition.topic, partition.partition);
             let leader_epoch = known.and_then(|known| known.leader_epoch);
-            by_leader.entry(leader.id).or_default().push((partition.clone(), leader_epoch, queried.question));
+            by_leader.entry(leader.id).or_default().push((
+                partition.clone(),
+                leader_epoch,
+                queried.question,
+            ));
         }
         for (node, partitions) in by_leader {
             if !client.network.ready(node, now) {
@@ -166,7 +185,8 @@ impl OffsetQuery {
         check_again_at
     }
 
-    /// Handles the result of a request. Returns the partitions with an offset, or with an error for the application.
+    /// Handles the result of a request. Returns the partitions with an offset, or with an error for
+    /// the application.
     pub(super) fn handle_completion(
         &mut self,
         completion: &Completion,
@@ -174,10 +194,14 @@ impl OffsetQuery {
         client: &mut ClientCore,
         now: Instant,
     ) -> Vec<QueriedOffset> {
-        let is_asked =
-            |queried: &QueriedPartition| queried.asked.is_some_and(|asked| asked.token == completion.token);
-        let Some(question) =
-            self.partitions.values().find(|queried| is_asked(queried)).map(|queried| queried.question)
+        let is_asked = |queried: &QueriedPartition| {
+            queried.asked.is_some_and(|asked| asked.token == completion.token)
+        };
+        let Some(question) = self
+            .partitions
+            .values()
+            .find(|queried| is_asked(queried))
+            .map(|queried| queried.question)
         else {
             return Vec::new();
         };
@@ -194,7 +218,8 @@ impl OffsetQuery {
             };
             let id = queried.id;
             let with = |outcome| QueriedOffset { partition: partition.clone(), id, outcome };
-            let error = match responses.as_ref().map(|responses| responses.get(partition).copied()) {
+            let error = match responses.as_ref().map(|responses| responses.get(partition).copied())
+            {
                 Ok(Some((ErrorCode::NONE, response))) => {
                     let response = FoundOffset { leader_epoch: asked.leader_epoch, ..response };
                     ended.push(with(QueryOutcome::Ended(Ok(response))));
@@ -202,15 +227,19 @@ impl OffsetQuery {
                 }
                 Ok(Some((code, _))) => {
                     if code == ErrorCode::TOPIC_AUTHORIZATION_FAILED {
-                        refused.push(with(QueryOutcome::Refused(errors::not_authorized(partition))));
+                        refused
+                            .push(with(QueryOutcome::Refused(errors::not_authorized(partition))));
                     } else if code.is_unknown() {
-                        // As in Java, an unexpected exception in the broker is retried (behaviour consumer_91).
+                        // As in Java, an unexpected exception in the broker is retried (behaviour
+                        // consumer_91).
                         tracing::info!(%partition, %code, "the lookup of an offset failed and will be retried");
                     } else if !code.is_retriable() {
                         refused.push(with(QueryOutcome::Refused(Error::from_code(code))));
                     } else if code.is_invalid_metadata() {
                         client.metadata.request_update(RefreshReason::Stale(code));
-                        if let (ErrorCode::NOT_LEADER_OR_FOLLOWER, Some(node)) = (code, completion.node) {
+                        if let (ErrorCode::NOT_LEADER_OR_FOLLOWER, Some(node)) =
+                            (code, completion.node)
+                        {
                             client.network.note_wrong_broker(node.id, now);
                         }
                     }
@@ -243,31 +272,53 @@ impl OffsetQuery {
         ended
     }
 
-    /// Repeats the lookup immediately for partitions of a changed topic, unless the request went to the current leader.
+    /// Repeats the lookup immediately for partitions of a changed topic, unless the request went to
+    /// the current leader.
     pub(super) fn handle_topic_change(&mut self, topic: &Arc<str>, client: &ClientCore) {
         let first = TopicPartition::new(Arc::clone(topic), i32::MIN);
-        let of_topic =
-            self.partitions.range_mut(first..).take_while(|(partition, _)| partition.topic == *topic);
+        let of_topic = self
+            .partitions
+            .range_mut(first..)
+            .take_while(|(partition, _)| partition.topic == *topic);
         for (partition, queried) in of_topic {
-            let leader = client.metadata.cluster().leader(topic, partition.partition).map(|leader| leader.id);
+            let leader = client
+                .metadata
+                .cluster()
+                .leader(topic, partition.partition)
+                .map(|leader| leader.id);
             queried.asked = queried.asked.filter(|asked| Some(asked.node) == leader);
             queried.retry.next_at = Instant::ORIGIN;
         }
     }
 
     /// The error for partitions without a result after `waited`.
-    pub(super) fn time_out(&self, waited: Duration, client: &ClientCore, now: Instant) -> RequestFailure {
+    pub(super) fn time_out(
+        &self,
+        waited: Duration,
+        client: &ClientCore,
+        now: Instant,
+    ) -> RequestFailure {
         let first = self.partitions.keys().next();
         let wait_reason = || {
             let partition = first?;
             let leader = client.metadata.cluster().leader(&partition.topic, partition.partition)?;
             client.network.unavailability(leader.id, now)
         };
-        let cause = client.metadata.lockout_reason().or_else(|| self.last_error.clone()).or_else(wait_reason);
+        let cause = client
+            .metadata
+            .lockout_reason()
+            .or_else(|| self.last_error.clone())
+            .or_else(wait_reason);
         let cause = cause.or_else(|| client.metadata.last_failure().cloned());
-        let mut target = first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
-        target
-            .extend(self.partitions.keys().take(NAMED_MAX).skip(1).map(|partition| format!(", {partition}")));
+        let mut target =
+            first.map_or_else(String::new, |partition| Target::leader_of(partition).to_string());
+        target.extend(
+            self.partitions
+                .keys()
+                .take(NAMED_MAX)
+                .skip(1)
+                .map(|partition| format!(", {partition}")),
+        );
         if self.partitions.len() > NAMED_MAX {
             target += &format!(" and {} more", self.partitions.len() - NAMED_MAX);
         }
@@ -293,7 +344,10 @@ fn request_for(
             OffsetTarget::Timestamp(timestamp) => times.push((at, *current_epoch, timestamp)),
             OffsetTarget::EndOfEpoch(leader_epoch) => {
                 let (partition, current_leader_epoch) = (at.partition, current_epoch.unwrap_or(-1));
-                epochs.push((at, OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch }));
+                epochs.push((
+                    at,
+                    OffsetForLeaderPartition { partition, current_leader_epoch, leader_epoch },
+                ));
             }
         }
     }
@@ -320,15 +374,19 @@ fn decode(
     let mut responses = FoundOffsets::new();
     match question {
         OffsetTarget::Timestamp(_) => {
-            for (partition, found) in listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?) {
+            for (partition, found) in
+                listed_offsets(client.decode::<ListOffsetsRequest>(completion, now)?)
+            {
                 let offset = found.unwrap_or_default().map(|found| FoundOffset {
                     offset: Some(found.offset),
                     timestamp: Some(found.timestamp),
                     offset_epoch: found.leader_epoch,
                     leader_epoch: None,
                 });
-                responses
-                    .insert(partition, (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()));
+                responses.insert(
+                    partition,
+                    (found.err().unwrap_or(ErrorCode::NONE), offset.unwrap_or_default()),
+                );
             }
         }
         OffsetTarget::EndOfEpoch(_) => {
@@ -338,7 +396,10 @@ fn decode(
                     let offset_epoch = (found.leader_epoch >= 0).then_some(found.leader_epoch);
                     (
                         found.partition,
-                        (found.error_code, FoundOffset { offset, offset_epoch, ..Default::default() }),
+                        (
+                            found.error_code,
+                            FoundOffset { offset, offset_epoch, ..Default::default() },
+                        ),
                     )
                 }));
             }

@@ -57,15 +57,15 @@ struct Query {
     asked: OffsetQuery,
 }
 
-/// Looks up offsets for calls of the application and for auto.offset.reset, and finds where the log of a new leader differs
-/// from that of the old one (KIP-320).
+/// Looks up offsets for calls of the application and for auto.offset.reset, and finds where the log
+/// of a new leader differs from that of the old one (KIP-320).
 #[derive(Debug)]
 pub(super) struct OffsetsManager {
     config: Arc<ConsumerConfig>,
     new_calls: CallReceiver<OffsetsCall>,
     clock: WallClock,
-    /// At most one query for each waiting call, and one for each turn in which partitions have lost their
-    /// position.
+    /// At most one query for each waiting call, and one for each turn in which partitions have lost
+    /// their position.
     queries: Vec<Query>,
 }
 
@@ -132,7 +132,11 @@ impl OffsetsManager {
                     turn.poll_again = true;
                 }
                 (FetchState::AwaitValidation, _, Some(epoch)) => {
-                    validations.insert(partition.clone(), known.id, OffsetTarget::EndOfEpoch(epoch));
+                    validations.insert(
+                        partition.clone(),
+                        known.id,
+                        OffsetTarget::EndOfEpoch(epoch),
+                    );
                 }
                 _ => {}
             }
@@ -144,12 +148,17 @@ impl OffsetsManager {
         }
     }
 
-    /// Looks up the log start offsets of these partitions. They have their positions already, so no fetch waits for this.
+    /// Looks up the log start offsets of these partitions. They have their positions already, so no
+    /// fetch waits for this.
     fn query_skipped_records(&mut self, starts: DefaultStarts, state: &ConsumerState) {
         let mut asked = OffsetQuery::default();
         for partition in starts.partitions() {
             if let Some(known) = state.subscription.get(partition) {
-                asked.insert(partition.clone(), known.id, OffsetTarget::Timestamp(EARLIEST_TIMESTAMP));
+                asked.insert(
+                    partition.clone(),
+                    known.id,
+                    OffsetTarget::Timestamp(EARLIEST_TIMESTAMP),
+                );
             }
         }
 
@@ -172,7 +181,8 @@ impl RequestManager<ConsumerState> for OffsetsManager {
             if !query.is_wanted(turn) {
                 return false;
             }
-            let check_again_at = query.asked.poll(config.isolation_level, timeout, turn.client, turn.now);
+            let check_again_at =
+                query.asked.poll(config.isolation_level, timeout, turn.client, turn.now);
             poll_at = poll_at.min(check_again_at);
             if let Purpose::Call(call) = &query.purpose {
                 poll_at = poll_at.min(call.deadline);
@@ -196,12 +206,19 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                     (Purpose::Call(call), QueryOutcome::Ended(Err(failure))) => {
                         call.fail(failure.into(), &mut query.asked);
                     }
-                    (Purpose::Call(call), QueryOutcome::Refused(error)) => call.fail(error, &mut query.asked),
-                    _ if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) => {}
+                    (Purpose::Call(call), QueryOutcome::Refused(error)) => {
+                        call.fail(error, &mut query.asked)
+                    }
+                    _ if turn
+                        .state
+                        .subscription
+                        .get(&partition)
+                        .is_none_or(|known| known.id != id) => {}
                     (Purpose::SkippedRecords(starts), QueryOutcome::Ended(Ok(response))) => {
                         starts.note_log_start(partition, response.offset);
                     }
-                    // Only a warning depends on this lookup. If the error lasts, the fetch reports it.
+                    // Only a warning depends on this lookup. If the error lasts, the fetch reports
+                    // it.
                     (Purpose::SkippedRecords(_), _) => {}
                     (_, QueryOutcome::Refused(error)) => {
                         let error = match error.code() {
@@ -214,7 +231,14 @@ impl RequestManager<ConsumerState> for OffsetsManager {
                     }
                     (Purpose::Position, QueryOutcome::Ended(result)) => {
                         let warnings = turn.client.warnings();
-                        take_position(&partition, result, config, turn.state, warnings, &mut default_starts);
+                        take_position(
+                            &partition,
+                            result,
+                            config,
+                            turn.state,
+                            warnings,
+                            &mut default_starts,
+                        );
                     }
                     (Purpose::Validation, QueryOutcome::Ended(result)) => {
                         validate(&partition, result, config, turn.state, turn.client.warnings());
@@ -257,7 +281,8 @@ impl Query {
             }
             Purpose::Call(call) if turn.now >= call.deadline => {
                 let failure = self.asked.time_out(turn.now - call.called_at, turn.client, turn.now);
-                call.slot.complete(Err(Error::from_failure(failure, turn.client.metadata.cluster())));
+                call.slot
+                    .complete(Err(Error::from_failure(failure, turn.client.metadata.cluster())));
                 return false;
             }
             Purpose::Call(call) => {
@@ -267,8 +292,9 @@ impl Query {
                     .cluster()
                     .unauthorized_topics()
                     .filter(|_| metadata.version() > call.metadata_version);
-                let denied =
-                    denied.find_map(|topic| call.lookups.keys().find(|partition| partition.topic == *topic));
+                let denied = denied.find_map(|topic| {
+                    call.lookups.keys().find(|partition| partition.topic == *topic)
+                });
                 if let Some(partition) = denied {
                     call.slot.complete(Err(errors::not_authorized(partition)));
                 }
@@ -277,8 +303,9 @@ impl Query {
             Purpose::SkippedRecords(_) => {
                 // After a seek, the application has chosen the position itself.
                 let subscription = &turn.state.subscription;
-                self.asked
-                    .retain(|partition, id| subscription.get(partition).is_some_and(|known| known.id == id));
+                self.asked.retain(|partition, id| {
+                    subscription.get(partition).is_some_and(|known| known.id == id)
+                });
                 return !self.asked.is_done();
             }
             Purpose::Position => true,
@@ -287,9 +314,9 @@ impl Query {
         let is_wanted = |partition: &TopicPartition, id| {
             let known = turn.state.subscription.get(partition).filter(|known| known.id == id);
             known.is_some_and(|known| match known.state {
-                FetchState::AwaitOffset(_) | FetchState::AwaitReset | FetchState::AwaitRange { .. } => {
-                    is_position
-                }
+                FetchState::AwaitOffset(_)
+                | FetchState::AwaitReset
+                | FetchState::AwaitRange { .. } => is_position,
                 FetchState::AwaitValidation => !is_position,
                 FetchState::Fetching | FetchState::AwaitCommitted => false,
             })
@@ -306,7 +333,12 @@ impl WaitingCall {
         *asked = OffsetQuery::default();
     }
 
-    fn take_response(&mut self, partition: TopicPartition, response: FoundOffset, asked: &mut OffsetQuery) {
+    fn take_response(
+        &mut self,
+        partition: TopicPartition,
+        response: FoundOffset,
+        asked: &mut OffsetQuery,
+    ) {
         if let Some(lookup) = self.lookups.remove(&partition)
             && (response.offset.is_some() || self.falls_back_to_end)
         {
@@ -325,7 +357,8 @@ impl WaitingCall {
             LookupStep::Found(offset) => {
                 let timestamp = response.timestamp.unwrap_or(NO_TIMESTAMP);
                 let leader_epoch = response.epoch_of(offset);
-                self.found.insert(partition, OffsetAndTimestamp { offset, timestamp, leader_epoch });
+                self.found
+                    .insert(partition, OffsetAndTimestamp { offset, timestamp, leader_epoch });
             }
             LookupStep::Ask(lookup) => {
                 let question = OffsetTarget::Timestamp(lookup.timestamp(self.wall_millis));
@@ -336,7 +369,8 @@ impl WaitingCall {
     }
 }
 
-/// Returns the offset to look up for a partition in this state. None if no lookup is needed, or auto.offset.reset is `none`.
+/// Returns the offset to look up for a partition in this state. None if no lookup is needed, or
+/// auto.offset.reset is `none`.
 fn lookup_of(state: FetchState, config: &ConsumerConfig) -> Option<OffsetLookup> {
     match state {
         FetchState::AwaitOffset(lookup) => Some(lookup),
@@ -347,7 +381,8 @@ fn lookup_of(state: FetchState, config: &ConsumerConfig) -> Option<OffsetLookup>
     }
 }
 
-/// Continues at the offset from the leader, or requests the next offset if the lookup has several steps.
+/// Continues at the offset from the leader, or requests the next offset if the lookup has several
+/// steps.
 fn take_position(
     partition: &TopicPartition,
     result: Result<FoundOffset, RequestFailure>,
@@ -360,7 +395,8 @@ fn take_position(
         return bug!("{partition} gets a position, but is not assigned");
     };
     if let FetchState::AwaitRange { start } = known.state {
-        let (offset, found) = (known.position.offset, result.ok().and_then(|response| response.offset));
+        let (offset, found) =
+            (known.position.offset, result.ok().and_then(|response| response.offset));
         return match (start, found) {
             (None, Some(_)) => {
                 state.subscription.set_state(partition, FetchState::AwaitRange { start: found });
@@ -371,7 +407,9 @@ fn take_position(
     let Some(lookup) = lookup_of(known.state, config) else { return };
     let response = match result {
         Ok(response) => response,
-        Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
+        Err(failure) => {
+            return state.fail(partition, errors::fetch_failed(partition, failure.into()));
+        }
     };
     let offset = match lookup.next_step(response.offset) {
         LookupStep::Found(offset) => offset,
@@ -395,8 +433,8 @@ fn take_position(
     );
 }
 
-/// Continues at the position if the new leader has it. Otherwise continues where the new leader's log differs
-/// from that of the old one.
+/// Continues at the position if the new leader has it. Otherwise continues where the new leader's
+/// log differs from that of the old one.
 fn validate(
     partition: &TopicPartition,
     result: Result<FoundOffset, RequestFailure>,
@@ -410,11 +448,18 @@ fn validate(
     let position = known.position;
     let response = match result {
         Ok(response) => response,
-        // The broker is too old for this request. The next fetch shows whether the position is valid.
+        // The broker is too old for this request. The next fetch shows whether the position is
+        // valid.
         Err(RequestFailure::UnsupportedVersion { .. }) => {
-            return state.subscription.complete(partition, FetchPosition::new(position.offset), None);
+            return state.subscription.complete(
+                partition,
+                FetchPosition::new(position.offset),
+                None,
+            );
         }
-        Err(failure) => return state.fail(partition, errors::fetch_failed(partition, failure.into())),
+        Err(failure) => {
+            return state.fail(partition, errors::fetch_failed(partition, failure.into()));
+        }
     };
     let end = response.offset.filter(|_| response.offset_epoch.is_some());
     match end {
@@ -422,14 +467,17 @@ fn validate(
             state.subscription.complete(partition, position, response.leader_epoch);
         }
         Some(end) if config.reset_lookup().is_some() => {
-            let reason =
-                "the log was truncated in a change of the leader, so records that were read are lost";
+            let reason = "the log was truncated in a change of the leader, so records that were \
+                read are lost";
             warnings.note_reset(partition, position.offset, end, reason);
             let position = FetchPosition { offset: end, offset_epoch: response.offset_epoch };
             state.move_to(partition, position, response.leader_epoch);
         }
         Some(diverging_offset) => {
-            state.fail(partition, errors::log_truncated(partition, position.offset, diverging_offset));
+            state.fail(
+                partition,
+                errors::log_truncated(partition, position.offset, diverging_offset),
+            );
         }
         None => state.subscription.await_reset(partition, ResetReason::UnknownEpoch),
     }

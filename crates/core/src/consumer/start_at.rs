@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-/// The timestamp in ListOffsets for the log start offset. Kafka: `ListOffsetsRequest.EARLIEST_TIMESTAMP`.
+/// The timestamp in ListOffsets for the log start offset. Kafka:
+/// `ListOffsetsRequest.EARLIEST_TIMESTAMP`.
 pub const EARLIEST_TIMESTAMP: i64 = -2;
-/// The timestamp in ListOffsets for the end of the log. Kafka: `ListOffsetsRequest.LATEST_TIMESTAMP`.
+/// The timestamp in ListOffsets for the end of the log. Kafka:
+/// `ListOffsetsRequest.LATEST_TIMESTAMP`.
 pub const LATEST_TIMESTAMP: i64 = -1;
 
 /// Where to start reading a partition.
@@ -19,10 +21,11 @@ pub enum StartAt {
     Offset(i64),
     /// This many records before the end, or the beginning if there are fewer.
     Tail(i64),
-    /// The first record with this timestamp or a later one, in milliseconds since the Unix epoch; the end if there is none.
+    /// The first record with this timestamp or a later one, in milliseconds since the Unix epoch;
+    /// the end if there is none.
     Timestamp(i64),
-    /// The committed offset of the consumer's group, or the one from auto.offset.reset if there is none. Only for a
-    /// consumer with a group.
+    /// The committed offset of the consumer's group, or the one from auto.offset.reset if there is
+    /// none. Only for a consumer with a group.
     Committed,
 }
 
@@ -38,7 +41,8 @@ impl StartAt {
     /// Returns the first step of the lookup.
     pub(super) fn first_step(self) -> LookupStep {
         match self {
-            // Partition leaders do not store committed offsets. `SubscriptionState` passes such a start to the group instead.
+            // Partition leaders do not store committed offsets. `SubscriptionState` passes such a
+            // start to the group instead.
             Self::Beginning | Self::Committed => LookupStep::Ask(OffsetLookup::First { min: 0 }),
             Self::End => LookupStep::Ask(OffsetLookup::End { back: 0 }),
             Self::Offset(offset) => LookupStep::Found(offset),
@@ -53,7 +57,8 @@ impl StartAt {
 pub(super) enum OffsetLookup {
     /// The log start offset. The result is at least `min`.
     First { min: i64 },
-    /// The end of the log. The result is `back` records before it, but not before the start of the log.
+    /// The end of the log. The result is `back` records before it, but not before the start of the
+    /// log.
     End { back: i64 },
     /// The first record with this timestamp or a later one. If there is none, the end of the log.
     Time(i64),
@@ -82,8 +87,8 @@ impl OffsetLookup {
         }
     }
 
-    /// Returns the step after the leader's response. `offset` is None if there is no record with that timestamp
-    /// or a later one.
+    /// Returns the step after the leader's response. `offset` is None if there is no record with
+    /// that timestamp or a later one.
     pub(super) fn next_step(self, offset: Option<i64>) -> LookupStep {
         match (self, offset) {
             (Self::First { min }, first) => LookupStep::Found(first.unwrap_or(0).max(min)),

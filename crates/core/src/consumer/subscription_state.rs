@@ -15,11 +15,12 @@ use crate::config::ClientConfig;
 use crate::time::Instant;
 use crate::warnings::{Activity, Warnings};
 
-/// How long the consumer ignores a leader with an older epoch. After that it accepts it, because a cluster that was restored
-/// from a backup never returns to the newer epoch.
+/// How long the consumer ignores a leader with an older epoch. After that it accepts it, because a
+/// cluster that was restored from a backup never returns to the newer epoch.
 const OLDER_EPOCH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Identifies an assignment or seek of a partition. Records that were fetched for an earlier one are dropped.
+/// Identifies an assignment or seek of a partition. Records that were fetched for an earlier one
+/// are dropped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FetchId(u64);
 
@@ -57,7 +58,8 @@ pub(super) struct WantedFetch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FetchPosition {
     pub(super) offset: i64,
-    /// The leader epoch of the batch before `offset`, if known. [`FetchState::AwaitValidation`] checks it.
+    /// The leader epoch of the batch before `offset`, if known. [`FetchState::AwaitValidation`]
+    /// checks it.
     pub(super) offset_epoch: Option<i32>,
 }
 
@@ -76,8 +78,8 @@ pub(super) enum FetchState {
     AwaitOffset(OffsetLookup),
     /// The position is not in the log. The leader must return the offset for auto.offset.reset.
     AwaitReset,
-    /// The position is not in the log, and auto.offset.reset is `none`. The leader must return the start of the log, and then its
-    /// end, for the error.
+    /// The position is not in the log, and auto.offset.reset is `none`. The leader must return the
+    /// start of the log, and then its end, for the error.
     AwaitRange { start: Option<i64> },
     /// There is a new leader, whose log may end before the position (KIP-320).
     AwaitValidation,
@@ -105,16 +107,21 @@ impl ResetReason {
         match self {
             Self::NothingCommitted => None,
             // Equal offsets mean different records here.
-            Self::TopicRecreated => Some("the topic was deleted and recreated, so auto.offset.reset applies"),
+            Self::TopicRecreated => {
+                Some("the topic was deleted and recreated, so auto.offset.reset applies")
+            }
             _ if old == new => None,
             Self::OutOfRange if old < new => Some(
-                "the offset is out of range, so auto.offset.reset applies and the records in between are skipped",
+                "the offset is out of range, so auto.offset.reset applies and the records in \
+                 between are skipped",
             ),
-            Self::OutOfRange => {
-                Some("the offset is out of range, so auto.offset.reset applies and records may be read again")
-            }
+            Self::OutOfRange => Some(
+                "the offset is out of range, so auto.offset.reset applies and records may be read \
+                 again",
+            ),
             Self::UnknownEpoch => Some(
-                "the new leader does not know the epoch of the last records, so auto.offset.reset applies",
+                "the new leader does not know the epoch of the last records, so auto.offset.reset \
+                 applies",
             ),
         }
     }
@@ -135,16 +142,16 @@ pub(super) struct AssignedPartition {
     pub(super) id: FetchId,
     /// The id of the topic that the position belongs to. [`Uuid::ZERO`] if it is not known.
     pub(super) topic_id: Uuid,
-    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is not read. [`Uuid::ZERO`] if the partition is
-    /// assigned by name.
+    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is not read.
+    /// [`Uuid::ZERO`] if the partition is assigned by name.
     owned_topic_id: Uuid,
     pub(super) state: FetchState,
     /// Set during all lookups of a reset. `position` is then still the old one.
     reset_reason: Option<ResetReason>,
     /// The position of the next fetch. The application may not have read that far.
     pub(super) position: FetchPosition,
-    /// The newest leader epoch in which the position was valid. It is kept when the partition is assigned
-    /// again.
+    /// The newest leader epoch in which the position was valid. It is kept when the partition is
+    /// assigned again.
     leader_epoch: Option<i32>,
     /// The topic id that `leader_epoch` belongs to, if it is from an earlier assignment.
     assigned_topic_id: Uuid,
@@ -164,7 +171,8 @@ impl AssignedPartition {
         self.state == FetchState::Fetching && !self.is_paused && now >= self.retry.next_at
     }
 
-    /// Returns the id of the topic to read. With KIP-848, a new topic with the same name may belong to other members (behaviour consumer_96).
+    /// Returns the id of the topic to read. With KIP-848, a new topic with the same name may belong
+    /// to other members (behaviour consumer_96).
     pub(super) fn wanted_topic_id(&self, topic: &str, cluster: &Cluster) -> Uuid {
         if self.owned_topic_id.is_zero() {
             cluster.topic_id(topic).unwrap_or(Uuid::ZERO)
@@ -183,12 +191,13 @@ impl AssignedPartition {
     }
 }
 
-/// The assigned partitions. Only the driver uses this. Managers process only the partitions that have
-/// changed.
+/// The assigned partitions. Only the driver uses this. Managers process only the partitions that
+/// have changed.
 #[derive(Debug)]
 pub(super) struct SubscriptionState {
     partitions: BTreeMap<TopicPartition, AssignedPartition>,
-    /// The topic id and the last offset of partitions that have lost their position, until they have a new one.
+    /// The topic id and the last offset of partitions that have lost their position, until they
+    /// have a new one.
     former_positions: BTreeMap<TopicPartition, (Uuid, i64)>,
     /// Changed partitions that the `Fetcher` must process.
     changed: BTreeSet<TopicPartition>,
@@ -212,7 +221,8 @@ impl SubscriptionState {
         }
     }
 
-    /// Applies a change of the application. Returns true if the partition starts again, after an assignment or a seek.
+    /// Applies a change of the application. Returns true if the partition starts again, after an
+    /// assignment or a seek.
     pub(super) fn apply(&mut self, partition: &TopicPartition, wanted: WantedFetch) -> bool {
         let WantedFetch { id, start, owned_topic_id, is_paused } = wanted;
         if let Some(known) = self.partitions.get_mut(partition).filter(|known| known.id == id) {
@@ -277,14 +287,16 @@ impl SubscriptionState {
             if self.former_positions.len() >= FORMER_POSITIONS_MAX {
                 self.former_positions.pop_last();
             }
-            self.former_positions.insert(partition.clone(), (known.topic_id, known.position.offset));
+            self.former_positions
+                .insert(partition.clone(), (known.topic_id, known.position.offset));
         }
     }
 
     /// Returns why a partition is being reset, and the offset that it had.
     ///
-    /// When a topic is deleted, a group revokes its partitions and the coordinator removes their offsets. If the topic is then recreated, each
-    /// partition looks like one that the group has never read, and `latest` skips what was written meanwhile. Only the member's earlier
+    /// When a topic is deleted, a group revokes its partitions and the coordinator removes their
+    /// offsets. If the topic is then recreated, each partition looks like one that the group has
+    /// never read, and `latest` skips what was written meanwhile. Only the member's earlier
     /// position tells this from an ordinary start.
     pub(super) fn reset_of(&self, partition: &TopicPartition) -> Option<(ResetReason, i64)> {
         let known = self.partitions.get(partition)?;
@@ -394,15 +406,16 @@ impl SubscriptionState {
 
     /// Reads a partition from its leader again. Returns false if it was not read from a follower.
     pub(super) fn read_from_leader(&mut self, partition: &TopicPartition) -> bool {
-        let replica = self.partitions.get_mut(partition).and_then(|known| known.read_replica.take());
+        let replica =
+            self.partitions.get_mut(partition).and_then(|known| known.read_replica.take());
         if replica.is_some() {
             self.changed.insert(partition.clone());
         }
         replica.is_some()
     }
 
-    /// Updates the topic id from the metadata. Returns true if it has changed: the topic was deleted and recreated, so the
-    /// position and the leader epochs are not valid for the new log.
+    /// Updates the topic id from the metadata. Returns true if it has changed: the topic was
+    /// deleted and recreated, so the position and the leader epochs are not valid for the new log.
     pub(super) fn update_topic_id(&mut self, partition: &TopicPartition, topic_id: Uuid) -> bool {
         let known = self.partitions.get_mut(partition).filter(|known| known.topic_id != topic_id);
         let Some(known) = known.filter(|_| !topic_id.is_zero()) else { return false };
@@ -442,8 +455,9 @@ impl SubscriptionState {
         self.set_state(partition, FetchState::AwaitReset);
     }
 
-    /// Whether the leader in the metadata is outdated: the position was read from a newer leader. A broker that is cut off from
-    /// the cluster still reports itself as the leader, but lacks the newest records.
+    /// Whether the leader in the metadata is outdated: the position was read from a newer leader. A
+    /// broker that is cut off from the cluster still reports itself as the leader, but lacks the
+    /// newest records.
     pub(super) fn is_leader_replaced(
         &mut self,
         partition: &TopicPartition,
@@ -451,8 +465,9 @@ impl SubscriptionState {
         now: Instant,
     ) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
-        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0, so the check is not possible. That still
-        // holds for the first epoch that arrives with an id, after an upgrade of the brokers.
+        // Without topic ids, the topic may have been recreated. Its epochs then start again at 0,
+        // so the check is not possible. That still holds for the first epoch that arrives with an
+        // id, after an upgrade of the brokers.
         if known.topic_id.is_zero() {
             known.accept_older_epoch_at = Some(now);
             return false;
@@ -469,9 +484,13 @@ impl SubscriptionState {
         true
     }
 
-    /// Updates the leader epoch from the metadata. Returns true if the position must be validated before the next fetch.
-    /// A position without an epoch cannot be validated.
-    pub(super) fn await_validation(&mut self, partition: &TopicPartition, leader_epoch: Option<i32>) -> bool {
+    /// Updates the leader epoch from the metadata. Returns true if the position must be validated
+    /// before the next fetch. A position without an epoch cannot be validated.
+    pub(super) fn await_validation(
+        &mut self,
+        partition: &TopicPartition,
+        leader_epoch: Option<i32>,
+    ) -> bool {
         let Some(known) = self.partitions.get_mut(partition) else { return false };
         if leader_epoch <= known.leader_epoch {
             return false;
@@ -542,8 +561,12 @@ mod tests {
         let mut subscription = SubscriptionState::new(&ClientConfig::default());
         let partition = TopicPartition::new("t", 0);
         let start = FetchStart::At(StartAt::Offset(5));
-        let wanted =
-            WantedFetch { id: FetchId::default(), start, owned_topic_id: Uuid::ZERO, is_paused: false };
+        let wanted = WantedFetch {
+            id: FetchId::default(),
+            start,
+            owned_topic_id: Uuid::ZERO,
+            is_paused: false,
+        };
         subscription.apply(&partition, wanted);
         subscription.take_changed(Instant::ORIGIN);
         (subscription, partition)
@@ -552,7 +575,10 @@ mod tests {
     #[test]
     fn consumer_15_newer_leader_epoch_validates_the_position() {
         let (mut subscription, partition) = subscription();
-        assert!(!subscription.await_validation(&partition, Some(3)), "this is the first known epoch");
+        assert!(
+            !subscription.await_validation(&partition, Some(3)),
+            "this is the first known epoch"
+        );
         assert!(
             !subscription.await_validation(&partition, Some(4)),
             "no batch was read, so no epoch to compare"

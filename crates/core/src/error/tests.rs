@@ -1,4 +1,5 @@
-//! Compares the text, the kind and the retry rule of errors with `table.txt`. Applications depend on all of them.
+//! Compares the text, the kind and the retry rule of errors with `table.txt`. Applications depend
+//! on all of them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +18,9 @@ use crate::consumer::errors;
 use crate::consumer::share::UnconfirmedOffsets;
 use crate::metadata::{MetadataError, MetadataTopics, MetadataView};
 use crate::network::RequestFailure;
-use crate::producer::{AppendError, ProduceError, TransactionError, TransactionFailure, Undelivered};
+use crate::producer::{
+    AppendError, ProduceError, TransactionError, TransactionFailure, Undelivered,
+};
 use crate::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -47,7 +50,10 @@ fn bootstrap_view() -> Arc<MetadataView> {
 }
 
 fn login_failure() -> AuthenticationFailure {
-    AuthenticationFailure { code: Some(ErrorCode::SASL_AUTHENTICATION_FAILED), text: "wrong password".into() }
+    AuthenticationFailure {
+        code: Some(ErrorCode::SASL_AUTHENTICATION_FAILED),
+        text: "wrong password".into(),
+    }
 }
 
 fn unsupported(api: ApiKey) -> RequestFailure {
@@ -60,7 +66,11 @@ fn unsupported(api: ApiKey) -> RequestFailure {
 }
 
 fn deadline_passed() -> RequestFailure {
-    RequestFailure::DeadlinePassed { target: "broker 1".into(), waited: SECOND, cause: "refused".into() }
+    RequestFailure::DeadlinePassed {
+        target: "broker 1".into(),
+        waited: SECOND,
+        cause: "refused".into(),
+    }
 }
 
 fn request_failures() -> [RequestFailure; 7] {
@@ -122,7 +132,12 @@ fn produce_errors() -> [ProduceError; 13] {
         ProduceError::TransactionAborted,
         ProduceError::Disconnected { topic: topic(), partition, cause: "reset".into() },
         ProduceError::Unusable { topic: topic(), partition, cause: "too old".into() },
-        ProduceError::Encoding { topic: topic(), partition, cause: "level".into(), kind: ErrorKind::Config },
+        ProduceError::Encoding {
+            topic: topic(),
+            partition,
+            cause: "level".into(),
+            kind: ErrorKind::Config,
+        },
         ProduceError::Fatal { code: None, cause: "too old".into() },
         ProduceError::Authentication { topic: topic(), partition, failure: login_failure() },
         ProduceError::DriverLost,
@@ -141,14 +156,18 @@ fn transaction_errors() -> [TransactionError; 6] {
         TransactionError::WrongState { call: "commit", state: "Ready" },
         TransactionError::TimedOut { call: "commit", timeout: SECOND, cause: "why".into() },
         TransactionError::Authentication(login_failure()),
-        TransactionError::NotAuthorized(failure(Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED), false)),
+        TransactionError::NotAuthorized(failure(
+            Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+            false,
+        )),
         TransactionError::Abortable(failure(Some(ErrorCode::NOT_ENOUGH_REPLICAS), true)),
         TransactionError::Fatal(failure(None, false)),
     ]
 }
 
 fn errors_of_all_clients(view: &MetadataView) -> Vec<Error> {
-    let mut errors = Vec::from(request_failures().map(|failure| Error::from_failure(failure, &view.cluster)));
+    let mut errors =
+        Vec::from(request_failures().map(|failure| Error::from_failure(failure, &view.cluster)));
     errors.extend([calls::queue_full(9), calls::closed(), calls::driver_lost()]);
     errors.extend(metadata_errors().map(|error| Error::of_metadata(&error, view)));
     errors
@@ -157,7 +176,8 @@ fn errors_of_all_clients(view: &MetadataView) -> Vec<Error> {
 fn errors_of_producers() -> Vec<Error> {
     let mut errors = Vec::from(append_errors().map(Error::from));
     errors.extend(produce_errors().map(|error| Error::of_delivery(&error, false)));
-    let undelivered = |records| Undelivered { records, error: ProduceError::Closed, maybe_written: true };
+    let undelivered =
+        |records| Undelivered { records, error: ProduceError::Closed, maybe_written: true };
     errors.extend([1, 2].map(undelivered).map(Error::from));
     errors.extend(transaction_errors().map(Error::from));
     errors
@@ -166,7 +186,8 @@ fn errors_of_producers() -> Vec<Error> {
 fn errors_of_consumers(view: &MetadataView) -> Vec<Error> {
     let at = &TopicPartition::new("t", 3);
     let (code, denied) = (ErrorCode::INVALID_REQUEST, ErrorCode::GROUP_AUTHORIZATION_FAILED);
-    let unconfirmed = |error| UnconfirmedOffsets { error, offsets: vec![7..=8, 2..=3] }.to_error(at);
+    let unconfirmed =
+        |error| UnconfirmedOffsets { error, offsets: vec![7..=8, 2..=3] }.to_error(at);
     vec![
         Error::from_code(code),
         errors::not_authorized(at),
@@ -205,7 +226,8 @@ fn errors_of_consumers(view: &MetadataView) -> Vec<Error> {
 #[test]
 fn errors_keep_their_text_kind_and_retry_rule() {
     let view = bootstrap_view();
-    let errors = [errors_of_all_clients(&view), errors_of_producers(), errors_of_consumers(&view)].concat();
+    let errors =
+        [errors_of_all_clients(&view), errors_of_producers(), errors_of_consumers(&view)].concat();
     let lines: Vec<String> = errors.iter().map(describe).collect();
     let table: Vec<&str> = include_str!("table.txt").lines().collect();
     for (line, expected) in lines.iter().zip(&table) {
@@ -237,7 +259,8 @@ fn broker_error_has_code_kind_and_retry_rule() {
         assert_eq!((error.code(), error.kind()), (Some(code), kind));
         assert_eq!(error.is_retriable(), is_retriable, "{error}");
     }
-    let error = Error::check_topic("t", ErrorCode::POLICY_VIOLATION, Some("too many")).expect_err("refused");
+    let error = Error::check_topic("t", ErrorCode::POLICY_VIOLATION, Some("too many"))
+        .expect_err("refused");
     assert_eq!(error.to_string(), "topic `t`: POLICY_VIOLATION (44): too many");
     assert_eq!(error.topic(), Some("t"));
 }
@@ -255,7 +278,10 @@ fn advice_stays_a_value_in_a_changed_clone() {
     let original = Error::config("the log was truncated").with_advice(super::Advice::KeepLocks);
     let changed = original.clone().fatal(true).context("t-3");
     assert_eq!(changed.to_string(), "t-3: the log was truncated. Or use `keep_locked`.");
-    assert_eq!(changed.text_with(|_| Some("Read faster.")), "t-3: the log was truncated. Read faster.");
+    assert_eq!(
+        changed.text_with(|_| Some("Read faster.")),
+        "t-3: the log was truncated. Read faster."
+    );
     assert_eq!(changed.text_with(|_| None), "t-3: the log was truncated");
     assert!(!original.is_fatal());
 }

@@ -1,9 +1,12 @@
-//! Builds the next snapshot from the previous one and a metadata response (behaviours metadata_05, metadata_08, metadata_09 and metadata_14).
+//! Builds the next snapshot from the previous one and a metadata response (behaviours metadata_05,
+//! metadata_08, metadata_09 and metadata_14).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milena_protocol::messages::{MetadataResponse, MetadataResponsePartition, MetadataResponseTopic};
+use milena_protocol::messages::{
+    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
+};
 use milena_protocol::{ErrorCode, Uuid};
 
 use super::stale_metadata_guard::{ResponseSource, UnconfirmedChanges};
@@ -15,16 +18,18 @@ use crate::sync::AtomicU64;
 /// From this Metadata version on, the leader epochs in responses are reliable (KAFKA-9212).
 const RELIABLE_EPOCHS_FROM: i16 = 9;
 
-/// After this many consecutive responses with an older leader epoch, the client accepts the older epoch. A single such response usually
-/// comes from a broker that lags behind. But if the cluster was restored from a backup, its epochs stay below the known one forever.
+/// After this many consecutive responses with an older leader epoch, the client accepts the older
+/// epoch. A single such response usually comes from a broker that lags behind. But if the cluster
+/// was restored from a backup, its epochs stay below the known one forever.
 const OLDER_EPOCH_RESPONSES_MAX: u32 = 5;
 
-/// After this many consecutive UNKNOWN_TOPIC_OR_PARTITION errors, the client removes a known topic. A single error may come from a broker
-/// that has not yet seen the topic's creation.
+/// After this many consecutive UNKNOWN_TOPIC_OR_PARTITION errors, the client removes a known topic.
+/// A single error may come from a broker that has not yet seen the topic's creation.
 const UNKNOWN_TOPIC_RESPONSES_MAX: u32 = 2;
 
-/// The maximum number of partitions that one response may add by leaving gaps in the partition ids. Kafka numbers partitions without gaps,
-/// so a gap is an error of the broker, and must not make the client allocate much memory.
+/// The maximum number of partitions that one response may add by leaving gaps in the partition ids.
+/// Kafka numbers partitions without gaps, so a gap is an error of the broker, and must not make the
+/// client allocate much memory.
 const GAP_PARTITIONS_MAX: usize = 10_000;
 
 /// The result of a merge.
@@ -73,8 +78,9 @@ impl Merged {
 
 /// Whether the response has fewer partitions than the view, and no new topic id explains that.
 ///
-/// Without topic ids, nothing else shows that a topic was recreated. With the same id, the broker usually lags behind. But during a
-/// rolling upgrade the view can be wrong too: an old broker, which sends no ids, may have added the partitions of a deleted topic to it.
+/// Without topic ids, nothing else shows that a topic was recreated. With the same id, the broker
+/// usually lags behind. But during a rolling upgrade the view can be wrong too: an old broker,
+/// which sends no ids, may have added the partitions of a deleted topic to it.
 fn has_fewer_partitions(known: &TopicInfo, response: &MetadataResponseTopic) -> bool {
     (known.id.is_zero() || response.topic_id.is_zero() || known.id == response.topic_id)
         && (1..known.partitions.len()).contains(&response.partitions.len())
@@ -95,7 +101,11 @@ pub(super) struct Merge<'a> {
 impl Merge<'_> {
     pub(super) fn run(mut self, response: &MetadataResponse) -> Merged {
         let (nodes, same_nodes) = self.nodes(response);
-        let id = response.cluster_id.as_deref().map(Arc::from).or_else(|| self.old.cluster_id().cloned());
+        let id = response
+            .cluster_id
+            .as_deref()
+            .map(Arc::from)
+            .or_else(|| self.old.cluster_id().cloned());
         let controller = (response.controller_id >= 0).then_some(response.controller_id);
         let mut merged = Merged {
             cluster: Cluster::without_topics(id, nodes, controller).with_topics_of(self.old),
@@ -154,12 +164,15 @@ impl Merge<'_> {
     fn intern(&self, name: &str) -> Option<Arc<str>> {
         match self.wanted {
             Some(wanted) => wanted.entry(name).map(|(name, _)| Arc::clone(name)),
-            None => Some(self.old.topic(name).map_or_else(|| name.into(), |topic| Arc::clone(&topic.name))),
+            None => Some(
+                self.old.topic(name).map_or_else(|| name.into(), |topic| Arc::clone(&topic.name)),
+            ),
         }
     }
 
-    /// Removes the topics that the client no longer uses. If it wants all topics: those that are missing in the response. Does nothing
-    /// after a response for some topics only, so that it does not have to check all topics.
+    /// Removes the topics that the client no longer uses. If it wants all topics: those that are
+    /// missing in the response. Does nothing after a response for some topics only, so that it does
+    /// not have to check all topics.
     fn drop_unwanted(&mut self, response: &MetadataResponse, merged: &mut Merged) {
         if self.partial {
             return;
@@ -185,10 +198,13 @@ impl Merge<'_> {
     fn merge_error(&mut self, name: &Arc<str>, code: ErrorCode, merged: &mut Merged) {
         merged.progress |= merged.topic_errors.insert(Arc::clone(name), code) != Some(code);
         match code {
-            ErrorCode::TOPIC_AUTHORIZATION_FAILED => merged.remove_topic(name, Removal::Unauthorized),
+            ErrorCode::TOPIC_AUTHORIZATION_FAILED => {
+                merged.remove_topic(name, Removal::Unauthorized)
+            }
             ErrorCode::INVALID_TOPIC_EXCEPTION => merged.remove_topic(name, Removal::Invalid),
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION if merged.cluster.topic(name).is_some() => {
-                let confirmation = self.unconfirmed.unknown_topics.entry(Arc::clone(name)).or_default();
+                let confirmation =
+                    self.unconfirmed.unknown_topics.entry(Arc::clone(name)).or_default();
                 if confirmation.confirm(self.source, UNKNOWN_TOPIC_RESPONSES_MAX) {
                     self.unconfirmed.unknown_topics.remove(name);
                     merged.remove_topic(name, Removal::Gone);
@@ -196,7 +212,8 @@ impl Merge<'_> {
             }
             _ => {}
         }
-        if let Some(removed) = self.old.topic(name).filter(|_| merged.cluster.topic(name).is_none()) {
+        if let Some(removed) = self.old.topic(name).filter(|_| merged.cluster.topic(name).is_none())
+        {
             self.unconfirmed.former_ids.add(removed);
         }
         if code.is_retriable() {
@@ -226,14 +243,17 @@ impl Merge<'_> {
         match cached.filter(|known| has_fewer_partitions(known, response)) {
             None => drop(self.unconfirmed.fewer_partitions.remove(&name)),
             Some(_) if self.confirm_fewer_partitions(&name) => has_shrunk = true,
-            // The topic id matches, so we can use the response's leaders while the lower partition count is still unconfirmed.
+            // The topic id matches, so we can use the response's leaders while the lower partition
+            // count is still unconfirmed.
             Some(known) if !known.id.is_zero() && known.id == response.topic_id => {}
             Some(_) => return merged.ask_again.push((name, RefreshReason::OtherTopicId)),
         }
-        let is_known =
-            |known: &&Arc<TopicInfo>| !has_shrunk && self.is_known(known, response, &merged.cluster);
+        let is_known = |known: &&Arc<TopicInfo>| {
+            !has_shrunk && self.is_known(known, response, &merged.cluster)
+        };
         if let Some(known) = cached.filter(is_known) {
-            // Insert it also if it is unchanged: this clears an earlier authorization or name error.
+            // Insert it also if it is unchanged: this clears an earlier authorization or name
+            // error.
             return merged.cluster.insert_topic(Arc::clone(known));
         }
         let recreated = cached.is_some_and(|old| !old.id.is_zero() && old.id != response.topic_id)
@@ -264,7 +284,8 @@ impl Merge<'_> {
         if let Some(reason) = ask_again {
             merged.ask_again.push((Arc::clone(&name), reason));
         }
-        let id = base.filter(|_| response.topic_id.is_zero()).map_or(response.topic_id, |old| old.id);
+        let id =
+            base.filter(|_| response.topic_id.is_zero()).map_or(response.topic_id, |old| old.id);
         self.keep_or_replace(cached, name, id, response.is_internal, partitions, merged);
     }
 
@@ -278,8 +299,14 @@ impl Merge<'_> {
         is_confirmed
     }
 
-    /// Whether the response equals the known metadata of a topic, and no further refresh is needed. Then nothing is copied.
-    fn is_known(&self, known: &TopicInfo, response: &MetadataResponseTopic, cluster: &Cluster) -> bool {
+    /// Whether the response equals the known metadata of a topic, and no further refresh is needed.
+    /// Then nothing is copied.
+    fn is_known(
+        &self,
+        known: &TopicInfo,
+        response: &MetadataResponseTopic,
+        cluster: &Cluster,
+    ) -> bool {
         let is_known = |response: &MetadataResponsePartition| {
             known.partition(response.partition_index).is_some_and(|known| {
                 known.leader == Some(response.leader_id)
@@ -320,10 +347,12 @@ impl Merge<'_> {
     ) {
         let mut topic = TopicInfo::new(name, id, is_internal, partitions);
         let clock = self.clock(&topic.name);
-        let same =
-            cached.filter(|old| old.says_the_same(&topic) && clock.is_none_or(|clock| old.is_used_at(clock)));
+        let same = cached.filter(|old| {
+            old.says_the_same(&topic) && clock.is_none_or(|clock| old.is_used_at(clock))
+        });
         if let Some(same) = same {
-            // Insert it also if it is unchanged: this clears an earlier authorization or name error.
+            // Insert it also if it is unchanged: this clears an earlier authorization or name
+            // error.
             merged.cluster.insert_topic(Arc::clone(same));
             return;
         }
@@ -337,7 +366,8 @@ impl Merge<'_> {
         merged.cluster.insert_topic(Arc::new(topic));
     }
 
-    /// Updates a partition from the response, unless the response is older. Returns a reason to request the topic again, if there is one.
+    /// Updates a partition from the response, unless the response is older. Returns a reason to
+    /// request the topic again, if there is one.
     fn merge_partition(
         &mut self,
         cluster: &Cluster,
@@ -370,8 +400,11 @@ impl Merge<'_> {
 
     /// Counts a response with an older leader epoch. Returns whether to ignore it.
     fn awaits_epoch_confirmation(&mut self, known: &PartitionInfo) -> bool {
-        let confirmation =
-            self.unconfirmed.older_epochs.entry((Arc::clone(&known.topic), known.partition)).or_default();
+        let confirmation = self
+            .unconfirmed
+            .older_epochs
+            .entry((Arc::clone(&known.topic), known.partition))
+            .or_default();
         !confirmation.confirm(self.source, OLDER_EPOCH_RESPONSES_MAX)
     }
 }
@@ -383,8 +416,8 @@ fn replace(known: &mut Arc<[NodeId]>, response: &[NodeId]) {
     }
 }
 
-/// Removes the leader of partitions whose leader is no longer among the brokers, even for topics that are not in the response. Returns the
-/// changed topics.
+/// Removes the leader of partitions whose leader is no longer among the brokers, even for topics
+/// that are not in the response. Returns the changed topics.
 pub(super) fn drop_unknown_leaders(cluster: &mut Cluster) -> Vec<Arc<str>> {
     let stranded: Vec<Arc<str>> = cluster
         .topics()

@@ -1,7 +1,8 @@
 //! The client's metadata of the cluster, and the decisions when to refresh it.
 //!
-//! [`Metadata`] belongs to the driver, [`MetadataHandle`] is for callers, and [`MetadataUpdater`] sends the requests (Kafka: `Metadata`,
-//! `ProducerMetadata`, `NetworkClient.DefaultMetadataUpdater`).
+//! [`Metadata`] belongs to the driver, [`MetadataHandle`] is for callers, and [`MetadataUpdater`]
+//! sends the requests (Kafka: `Metadata`, `ProducerMetadata`,
+//! `NetworkClient.DefaultMetadataUpdater`).
 
 mod merge;
 mod new_topic_ids;
@@ -44,7 +45,8 @@ use crate::network::NodeId;
 use crate::signal::Signal;
 use crate::time::Instant;
 
-/// The minimum of metadata.max.idle.ms, as in Kafka. A use is recorded only once per second, so less would expire a busy topic.
+/// The minimum of metadata.max.idle.ms, as in Kafka. A use is recorded only once per second, so
+/// less would expire a busy topic.
 const MAX_IDLE_MIN: Duration = Duration::from_secs(5);
 
 /// The topics that a client requests.
@@ -64,13 +66,15 @@ pub enum UpdateOutcome {
     Updated,
     /// The response could not be used. The old metadata stays.
     Failed,
-    /// The broker has returned REBOOTSTRAP_REQUIRED: all known brokers are the wrong ones (KIP-1102).
+    /// The broker has returned REBOOTSTRAP_REQUIRED: all known brokers are the wrong ones
+    /// (KIP-1102).
     RebootstrapRequired,
     /// The response is from another cluster. The old metadata stays.
     OtherCluster,
 }
 
-/// The driver's side of the metadata: the current state, the requested topics, and the schedule of refreshes.
+/// The driver's side of the metadata: the current state, the requested topics, and the schedule of
+/// refreshes.
 #[derive(Debug)]
 pub struct Metadata {
     shared: Arc<Shared>,
@@ -142,8 +146,8 @@ impl Metadata {
         self.view.topic_errors.get(topic).copied()
     }
 
-    /// Explains for a warning why a partition has no leader. `None` if its topic or the whole cluster is unavailable, because these have
-    /// warnings of their own.
+    /// Explains for a warning why a partition has no leader. `None` if its topic or the whole
+    /// cluster is unavailable, because these have warnings of their own.
     pub(crate) fn missing_leader_cause(&self, partition: &TopicPartition) -> Option<&'static str> {
         if self.view.cluster.is_bootstrap() || self.topic_error(&partition.topic).is_some() {
             return None;
@@ -164,11 +168,14 @@ impl Metadata {
         &self.view.cluster
     }
 
-    /// The time of the last metadata response, if the topic does not exist according to the responses.
+    /// The time of the last metadata response, if the topic does not exist according to the
+    /// responses.
     pub(crate) fn missing_topic_answered_at(&self, topic: &str) -> Option<Instant> {
-        let is_unknown = self.view.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        let is_unknown =
+            self.view.topic_errors.get(topic) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         // A single UNKNOWN_TOPIC_OR_PARTITION is ignored while the topic is known.
-        Some(self.view.updated_at).filter(|_| is_unknown && self.view.cluster.topic(topic).is_none())
+        Some(self.view.updated_at)
+            .filter(|_| is_unknown && self.view.cluster.topic(topic).is_none())
     }
 
     /// Whether a broker has reported another id for a topic, which the view does not have yet.
@@ -176,7 +183,8 @@ impl Metadata {
         self.guard.unconfirmed.former_ids.has_unconfirmed_id(topic)
     }
 
-    /// Whether two responses in a row have had the id that the view has for this topic, from two brokers if possible (behaviour metadata_64).
+    /// Whether two responses in a row have had the id that the view has for this topic, from two
+    /// brokers if possible (behaviour metadata_64).
     pub(crate) fn is_topic_id_confirmed(&self, topic: &str) -> bool {
         self.view.cluster.topic(topic).is_some_and(|topic| !topic.id.is_zero())
             && !self.new_ids.contains(topic)
@@ -197,7 +205,8 @@ impl Metadata {
         self.refresh.is_needed()
     }
 
-    /// Requests a refresh of all topics. Returns the current version: the refresh is complete when the version is greater.
+    /// Requests a refresh of all topics. Returns the current version: the refresh is complete when
+    /// the version is greater.
     pub fn request_update(&mut self, reason: RefreshReason) -> u64 {
         if let RefreshReason::Stale(
             ErrorCode::UNKNOWN_TOPIC_ID
@@ -211,14 +220,18 @@ impl Metadata {
         self.view.version
     }
 
-    /// Requests the topics with a leader for which `is_unresponsive` returns true, without backoff, because they may have new leaders. Does
-    /// nothing if a request is already in progress. Returns false if no such broker leads a partition.
+    /// Requests the topics with a leader for which `is_unresponsive` returns true, without backoff,
+    /// because they may have new leaders. Does nothing if a request is already in progress. Returns
+    /// false if no such broker leads a partition.
     pub(crate) fn ask_about_leaders(&mut self, is_unresponsive: impl Fn(NodeId) -> bool) -> bool {
         let mut asked = false;
         let cluster = Arc::clone(&self.view.cluster);
         let leading = cluster.topics().filter_map(|topic| {
             let leaders = topic.partitions.iter().filter_map(|partition| partition.leader);
-            leaders.into_iter().find(|leader| is_unresponsive(*leader)).map(|leader| (topic, leader))
+            leaders
+                .into_iter()
+                .find(|leader| is_unresponsive(*leader))
+                .map(|leader| (topic, leader))
         });
         for (topic, leader) in leading {
             asked = true;
@@ -240,9 +253,11 @@ impl Metadata {
         asked
     }
 
-    /// Renews a topic's expiry. Requests the topic immediately if it is new, and after the backoff if it is still unknown.
+    /// Renews a topic's expiry. Requests the topic immediately if it is new, and after the backoff
+    /// if it is still unknown.
     ///
-    /// With allow.auto.create.topics, the request may create the topic. So call this only while a record or a call waits for it.
+    /// With allow.auto.create.topics, the request may create the topic. So call this only while a
+    /// record or a call waits for it.
     pub fn add_topic(&mut self, topic: &Arc<str>, now: Instant) {
         if self.allow_auto_create {
             self.wanted.allow_creation(topic);
@@ -255,7 +270,8 @@ impl Metadata {
         }
     }
 
-    /// Handles the requests of callers. Called in each turn before [`next_update_at`](Self::next_update_at).
+    /// Handles the requests of callers. Called in each turn before
+    /// [`next_update_at`](Self::next_update_at).
     pub fn poll(&mut self, now: Instant) {
         let mail = self.shared.take_mail();
         for topic in &mail.topics {
@@ -266,12 +282,14 @@ impl Metadata {
         }
     }
 
-    /// When the next request is due, possibly in the past. [`Instant::FAR_FUTURE`] while a response is pending that decides this.
+    /// When the next request is due, possibly in the past. [`Instant::FAR_FUTURE`] while a response
+    /// is pending that decides this.
     pub fn next_update_at(&self) -> Instant {
         if self.view.closed { Instant::FAR_FUTURE } else { self.refresh.next_at(&self.wanted) }
     }
 
-    /// Takes the request that is due. It counts as in progress until its response or failure is handled.
+    /// Takes the request that is due. It counts as in progress until its response or failure is
+    /// handled.
     pub fn next_request(&mut self, now: Instant) -> Option<PlannedRequest> {
         if now < self.next_update_at() {
             return None;
@@ -291,20 +309,25 @@ impl Metadata {
         let names: Vec<Arc<str>> = self.wanted.names().cloned().collect();
         let reason = self.refresh.reason();
         self.wanted.mark_in_flight(&names);
-        let planned =
-            self.planned(Some(names).filter(|_| self.topics == MetadataTopics::Wanted), false, reason, now);
+        let planned = self.planned(
+            Some(names).filter(|_| self.topics == MetadataTopics::Wanted),
+            false,
+            reason,
+            now,
+        );
         PlannedRequest { expects_change: self.refresh.take_expects_change(), ..planned }
     }
 
     fn plan_partial(&mut self, now: Instant) -> Option<PlannedRequest> {
-        // Report new topics first, because they are the reason for sending the request without backoff.
+        // Report new topics first, because they are the reason for sending the request without
+        // backoff.
         let fresh = self.wanted.has_fresh();
         let reason = self.wanted.topics_to_request().map(|(_, reason)| reason);
         let reason = reason.max_by_key(|reason| fresh && *reason == RefreshReason::NewTopic)?;
         let names: Vec<Arc<str>> =
             self.wanted.topics_to_request().map(|(name, _)| Arc::clone(name)).collect();
-        // Only an unresponsive leader gives reason to expect a change. If a topic or leader is still missing, the response itself shows
-        // that.
+        // Only an unresponsive leader gives reason to expect a change. If a topic or leader is
+        // still missing, the response itself shows that.
         let expects_change = self
             .wanted
             .topics_to_request()
@@ -312,7 +335,12 @@ impl Metadata {
         Some(PlannedRequest { expects_change, ..self.begin_partial(names, reason, now) })
     }
 
-    fn begin_partial(&mut self, names: Vec<Arc<str>>, reason: RefreshReason, now: Instant) -> PlannedRequest {
+    fn begin_partial(
+        &mut self,
+        names: Vec<Arc<str>>,
+        reason: RefreshReason,
+        now: Instant,
+    ) -> PlannedRequest {
         self.wanted.mark_in_flight(&names);
         self.refresh.begin_partial();
         self.planned(Some(names), true, reason, now)
@@ -325,8 +353,10 @@ impl Metadata {
         reason: RefreshReason,
         now: Instant,
     ) -> PlannedRequest {
-        let topic =
-            |name: &Arc<str>| MetadataRequestTopic { name: Some((**name).into()), ..Default::default() };
+        let topic = |name: &Arc<str>| MetadataRequestTopic {
+            name: Some((**name).into()),
+            ..Default::default()
+        };
         let request = MetadataRequest {
             topics: names.as_ref().map(|names| names.iter().map(topic).collect()),
             allow_auto_topic_creation: self.allow_auto_create
@@ -358,12 +388,19 @@ impl Metadata {
         now: Instant,
     ) -> UpdateOutcome {
         if response.error_code == ErrorCode::REBOOTSTRAP_REQUIRED {
-            self.handle_failure(planned, "the broker requires a rebootstrap (REBOOTSTRAP_REQUIRED)", now);
+            self.handle_failure(
+                planned,
+                "the broker requires a rebootstrap (REBOOTSTRAP_REQUIRED)",
+                now,
+            );
             return UpdateOutcome::RebootstrapRequired;
         }
         if !response.error_code.is_ok() {
-            let text =
-                format!("metadata answered {}: {}", response.error_code, response.error_code.message());
+            let text = format!(
+                "metadata answered {}: {}",
+                response.error_code,
+                response.error_code.message()
+            );
             self.handle_failure(planned, &text, now);
             return UpdateOutcome::Failed;
         }
@@ -376,7 +413,8 @@ impl Metadata {
             return UpdateOutcome::OtherCluster;
         }
         self.record_success(planned, now);
-        // Take the larger count: during a rebootstrap only the response lists the brokers, while a stale response may lack some.
+        // Take the larger count: during a rebootstrap only the response lists the brokers, while a
+        // stale response may lack some.
         let known_brokers = self.view.cluster.nodes().filter(|node| node.id >= 0).count();
         let brokers = known_brokers.max(response.brokers.len());
         let merge = Merge {
@@ -406,10 +444,12 @@ impl Metadata {
                 MetadataTopics::All => drop(self.request_update(*reason)),
             }
         }
-        let lacks_topic = merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
+        let lacks_topic =
+            merged.ask_again.iter().any(|(topic, _)| self.view.cluster.topic(topic).is_none());
         self.refresh.start_backoff_after_response(merged.progress, lacks_topic, now);
         let expects_change = planned.expects_change || !merged.ask_again.is_empty();
-        if brokers > 1 && (has_unconfirmed_changes || (expects_change && self.refresh.is_without_progress()))
+        if brokers > 1
+            && (has_unconfirmed_changes || (expects_change && self.refresh.is_without_progress()))
         {
             self.guard.stale_source = planned.node;
         }
@@ -433,7 +473,8 @@ impl Metadata {
         self.guard.has_heard_another(node, version)
     }
 
-    /// Marks a node whose information about its own role may be wrong, and requests a refresh from another node.
+    /// Marks a node whose information about its own role may be wrong, and requests a refresh from
+    /// another node.
     pub(crate) fn ask_another_broker(&mut self, node: NodeId, reason: RefreshReason) {
         self.guard.stale_source = Some(node);
         self.request_update(reason);
@@ -484,25 +525,28 @@ impl Metadata {
         self.view.last_failure.as_ref()
     }
 
-    /// Stores the last failure. If a bootstrap address leads to a different cluster, that is reported instead, because it is the more
-    /// useful explanation.
+    /// Stores the last failure. If a bootstrap address leads to a different cluster, that is
+    /// reported instead, because it is the more useful explanation.
     fn set_last_failure(&mut self, text: Arc<str>) {
         self.view.last_failure = Some(self.bootstrap.other_cluster.clone().unwrap_or(text));
     }
 
-    /// Stores a connection error. Calls that time out return it as the cause, if there is no better one.
+    /// Stores a connection error. Calls that time out return it as the cause, if there is no better
+    /// one.
     pub fn note_connection_failure(&mut self, address: &Arc<str>, text: &str) {
         let text: Arc<str> = text.into();
-        Arc::make_mut(&mut self.view.connection_failures).insert(Arc::clone(address), Arc::clone(&text));
+        Arc::make_mut(&mut self.view.connection_failures)
+            .insert(Arc::clone(address), Arc::clone(&text));
         self.set_last_failure(text);
         self.publish();
     }
 
-    /// Stores that a broker is silent, unless its failure is known. This does not count as a failed connection, because a login can take a
-    /// while.
+    /// Stores that a broker is silent, unless its failure is known. This does not count as a failed
+    /// connection, because a login can take a while.
     fn note_silence(&mut self, advertised_address: &str, address: &str) {
         if !self.view.connection_failures.contains_key(advertised_address) {
-            // The text has no duration: it is read much later, when a wait ends, and that error has its own duration.
+            // The text has no duration: it is read much later, when a wait ends, and that error has
+            // its own duration.
             self.set_last_failure(format!("{address} does not answer").into());
             self.publish();
         }
@@ -515,7 +559,8 @@ impl Metadata {
         self.publish();
     }
 
-    /// Stores the cause of a login outage, and ends the current waits if it is overdue (behaviour security_70).
+    /// Stores the cause of a login outage, and ends the current waits if it is overdue (behaviour
+    /// security_70).
     pub(crate) fn note_login_refusal(&mut self, refusal: LoginRefusal) {
         self.view.authentication.outage = Some(refusal.failure.clone());
         if refusal.is_overdue {
@@ -591,10 +636,12 @@ pub struct LeaderHint {
     pub leader_epoch: i32,
 }
 
-/// Leader changes that are found outside of metadata responses (behaviours metadata_06, metadata_07).
+/// Leader changes that are found outside of metadata responses (behaviours metadata_06,
+/// metadata_07).
 impl Metadata {
-    /// Applies a leader hint if it has a newer epoch, and the partition and the node are known. `nodes` are the endpoints in the same
-    /// response. Returns true if the partition has a new leader, so that its batches need no metadata refresh.
+    /// Applies a leader hint if it has a newer epoch, and the partition and the node are known.
+    /// `nodes` are the endpoints in the same response. Returns true if the partition has a new
+    /// leader, so that its batches need no metadata refresh.
     ///
     /// Callers get the change after [`publish_changes`](Self::publish_changes).
     pub fn apply_leader_hint(
@@ -605,8 +652,8 @@ impl Metadata {
         nodes: &[Node],
     ) -> bool {
         let Some(known) = self.view.cluster.partition(topic, partition) else { return false };
-        let newer =
-            hint.leader_epoch >= 0 && known.leader_epoch.is_none_or(|epoch| hint.leader_epoch > epoch);
+        let newer = hint.leader_epoch >= 0
+            && known.leader_epoch.is_none_or(|epoch| hint.leader_epoch > epoch);
         let endpoint = nodes.iter().find(|node| node.id == hint.leader_id);
         if !newer || (endpoint.is_none() && self.view.cluster.node(hint.leader_id).is_none()) {
             return false;
@@ -626,10 +673,11 @@ impl Metadata {
         true
     }
 
-    /// Handles a leader epoch from another response. If it is newer, the cached leader is outdated: removes it, requests a refresh, and
-    /// returns true.
+    /// Handles a leader epoch from another response. If it is newer, the cached leader is outdated:
+    /// removes it, requests a refresh, and returns true.
     pub fn last_seen_epoch_newer(&mut self, topic: &str, partition: i32, epoch: i32) -> bool {
-        let known = self.view.cluster.partition(topic, partition).and_then(|known| known.leader_epoch);
+        let known =
+            self.view.cluster.partition(topic, partition).and_then(|known| known.leader_epoch);
         if known.is_none_or(|known| epoch <= known) {
             return false;
         }
@@ -648,7 +696,13 @@ impl Metadata {
     }
 }
 
-fn set_leader(cluster: &mut Cluster, topic: &str, partition: i32, leader: Option<NodeId>, epoch: i32) {
+fn set_leader(
+    cluster: &mut Cluster,
+    topic: &str,
+    partition: i32,
+    leader: Option<NodeId>,
+    epoch: i32,
+) {
     match cluster.topic_mut(topic) {
         Some(topic) => topic.set_leader(partition, leader, epoch),
         None => bug!("topic `{topic}` gets a leader, but is not known"),

@@ -11,9 +11,10 @@ use crate::cluster::Cluster;
 /// The number of responses that confirm a topic id: the one that introduced it, and one more.
 const RESPONSES_MIN: u32 = 2;
 
-/// Tracks new topic ids until they are confirmed. The view accepts an id from a single response if it has no other id for the topic, or if
-/// there is only one broker. That is enough to send records, because a wrong guess only costs a retry. It is not enough to fail records for
-/// a partition that the topic seems to lack.
+/// Tracks new topic ids until they are confirmed. The view accepts an id from a single response if
+/// it has no other id for the topic, or if there is only one broker. That is enough to send
+/// records, because a wrong guess only costs a retry. It is not enough to fail records for a
+/// partition that the topic seems to lack.
 #[derive(Debug, Default)]
 pub(super) struct NewTopicIds(BTreeMap<Arc<str>, Confirmation>);
 
@@ -27,7 +28,9 @@ impl NewTopicIds {
         source: ResponseSource,
     ) {
         for reported in &response.topics {
-            let Some(topic) = reported.name.as_deref().and_then(|name| new.topic(name)) else { continue };
+            let Some(topic) = reported.name.as_deref().and_then(|name| new.topic(name)) else {
+                continue;
+            };
             if old.topic(&topic.name).is_none_or(|old| old.id != topic.id) {
                 self.0.insert(Arc::clone(&topic.name), Confirmation::default());
             }

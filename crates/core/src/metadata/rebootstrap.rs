@@ -1,4 +1,5 @@
-//! Starts again from bootstrap.servers, and decides when the client changes its cluster (behaviours metadata_60 to metadata_62).
+//! Starts again from bootstrap.servers, and decides when the client changes its cluster (behaviours
+//! metadata_60 to metadata_62).
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use crate::config::ClientConfig;
 use crate::network::NetworkClient;
 use crate::time::Instant;
 
-/// The maximum number of former broker addresses to keep in addition to bootstrap.servers after a rebootstrap.
+/// The maximum number of former broker addresses to keep in addition to bootstrap.servers after a
+/// rebootstrap.
 const LEARNED_ADDRESSES_MAX: usize = 16;
 
 /// bootstrap.servers, and how often they were used.
@@ -48,13 +50,15 @@ impl BootstrapList {
 }
 
 impl Metadata {
-    /// Removes all known brokers and starts again from bootstrap.servers, whose names are resolved again (KIP-899). The addresses of the
-    /// former brokers are tried after them, because one of them may come back first.
+    /// Removes all known brokers and starts again from bootstrap.servers, whose names are resolved
+    /// again (KIP-899). The addresses of the former brokers are tried after them, because one of
+    /// them may come back first.
     ///
-    /// The cluster id and the topics stay, without leaders. So records are still queued, and old epochs and ids are still recognized.
+    /// The cluster id and the topics stay, without leaders. So records are still queued, and old
+    /// epochs and ids are still recognized.
     ///
-    /// The first rebootstrap happens immediately, further ones after a backoff, until a broker is connected. Returns false if it is too
-    /// early.
+    /// The first rebootstrap happens immediately, further ones after a backoff, until a broker is
+    /// connected. Returns false if it is too early.
     pub fn rebootstrap(&mut self, now: Instant) -> bool {
         if now < self.bootstrap.not_before {
             return false;
@@ -65,8 +69,11 @@ impl Metadata {
         let is_new = |node: &&Arc<Node>| !addresses.contains(&(Arc::clone(&node.host), node.port));
         let learned = old.nodes().filter(is_new).take(LEARNED_ADDRESSES_MAX);
         let learned = learned.map(|node| (&*node.host, node.port));
-        let mut cluster =
-            self.bootstrap.cluster().with_learned(old.expected_id().cloned(), learned).with_topics_of(old);
+        let mut cluster = self
+            .bootstrap
+            .cluster()
+            .with_learned(old.expected_id().cloned(), learned)
+            .with_topics_of(old);
         drop_unknown_leaders(&mut cluster);
         self.restart_with(cluster, now);
         self.publish();
@@ -78,20 +85,24 @@ impl Metadata {
         self.bootstrap.attempts = 0;
     }
 
-    /// Why the client can use no broker at all: only some of bootstrap.servers lead to another cluster, or its login has stopped working.
-    /// The errors of timeouts prefer this reason to an earlier failure of their own request, such as a lost connection.
+    /// Why the client can use no broker at all: only some of bootstrap.servers lead to another
+    /// cluster, or its login has stopped working. The errors of timeouts prefer this reason to an
+    /// earlier failure of their own request, such as a lost connection.
     pub(crate) fn lockout_reason(&self) -> Option<Arc<str>> {
         let refused_login = self.view.authentication.outage.as_ref().map(|failure| &failure.text);
         self.bootstrap.other_cluster.as_ref().or(refused_login).cloned()
     }
 
-    /// During a rebootstrap, switches to a new cluster if all of bootstrap.servers report it. One address is not enough, because it may
-    /// have been given to another cluster.
+    /// During a rebootstrap, switches to a new cluster if all of bootstrap.servers report it. One
+    /// address is not enough, because it may have been given to another cluster.
     pub(super) fn check_bootstrap_addresses(&mut self, network: &NetworkClient, now: Instant) {
         let cluster = &self.view.cluster;
-        let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else { return };
+        let Some(expected) = cluster.expected_id().filter(|_| cluster.is_bootstrap()) else {
+            return;
+        };
         let mut nodes = (1..).map(|number: i32| -number).take(self.bootstrap.addresses.len());
-        // Right after a switch of clusters, an address that has not been retried still lists our new cluster as a foreign one. Ignore it.
+        // Right after a switch of clusters, an address that has not been retried still lists our
+        // new cluster as a foreign one. Ignore it.
         let first = nodes.clone().find_map(|node| {
             let other = network.other_cluster_at(node).filter(|other| other.id != expected)?;
             Some((node, other.id))
@@ -101,19 +112,24 @@ impl Metadata {
             return;
         };
         let agrees = |node| {
-            network.other_cluster_at(node).is_some_and(|other| other.is_at_all_addresses && other.id == id)
+            network
+                .other_cluster_at(node)
+                .is_some_and(|other| other.is_at_all_addresses && other.id == id)
         };
-        // Two situations look the same at a single address. A test cluster may have been wiped and restarted with a new id, and then the
-        // client should follow it. Or our brokers are down, and one of their addresses has been given to a broker of an unrelated cluster.
-        // Following that one would write the queued records into the wrong cluster, and report them as delivered. So the client switches
-        // only if every configured address leads to the same new cluster.
+        // Two situations look the same at a single address. A test cluster may have been wiped and
+        // restarted with a new id, and then the client should follow it. Or our brokers are down,
+        // and one of their addresses has been given to a broker of an unrelated cluster. Following
+        // that one would write the queued records into the wrong cluster, and report them as
+        // delivered. So the client switches only if every configured address leads to the same new
+        // cluster.
         if nodes.all(agrees) {
             self.change_cluster(id, now);
             self.publish();
         } else if self.bootstrap.other_cluster.is_none() {
             let text: Arc<str> = format!(
-                "{} leads to cluster `{id}`, not to cluster `{expected}`: the client waits for its own \
-                 brokers, and switches clusters only if all of `bootstrap.servers` lead to the new one",
+                "{} leads to cluster `{id}`, not to cluster `{expected}`: the client waits for \
+                 its own brokers, and switches clusters only if all of `bootstrap.servers` lead \
+                 to the new one",
                 network.address(node)
             )
             .into();
@@ -124,25 +140,36 @@ impl Metadata {
         }
     }
 
-    /// Checks the cluster id of a response. The handshake does not check a connection from before the first metadata.
+    /// Checks the cluster id of a response. The handshake does not check a connection from before
+    /// the first metadata.
     ///
     /// # Errors
     /// Why the response must not be used.
-    pub(super) fn check_cluster_id(&mut self, id: Option<&str>, now: Instant) -> Result<(), String> {
+    pub(super) fn check_cluster_id(
+        &mut self,
+        id: Option<&str>,
+        now: Instant,
+    ) -> Result<(), String> {
         let ids = self.view.cluster.expected_id().zip(id);
-        let Some((expected, id)) = ids.filter(|(expected, id)| ***expected != **id) else { return Ok(()) };
+        let Some((expected, id)) = ids.filter(|(expected, id)| ***expected != **id) else {
+            return Ok(());
+        };
         if self.bootstrap.checks_cluster {
-            return Err(format!("the response is from cluster `{id}`, not from cluster `{expected}`"));
+            return Err(format!(
+                "the response is from cluster `{id}`, not from cluster `{expected}`"
+            ));
         }
         self.change_cluster(id, now);
         Ok(())
     }
 
-    /// Starts again with nothing of the old cluster: its topics, epochs and ids mean nothing in the new one.
+    /// Starts again with nothing of the old cluster: its topics, epochs and ids mean nothing in the
+    /// new one.
     fn change_cluster(&mut self, id: &str, now: Instant) {
         let former = self.view.cluster.expected_id().map_or("", |former| former);
         tracing::warn!(
-            "cluster `{former}` was replaced by cluster `{id}`: the client continues with the new cluster"
+            "cluster `{former}` was replaced by cluster `{id}`: the client continues with the new \
+             cluster"
         );
         self.guard.unconfirmed = UnconfirmedChanges::default();
         self.bootstrap.other_cluster = None;

@@ -49,7 +49,8 @@ pub enum RefreshReason {
 }
 
 impl RefreshReason {
-    /// Whether the reason shows that the view is wrong or incomplete, so that the refresh should change it.
+    /// Whether the reason shows that the view is wrong or incomplete, so that the refresh should
+    /// change it.
     pub(super) fn expects_change(self) -> bool {
         match self {
             Self::Bootstrap
@@ -57,8 +58,8 @@ impl RefreshReason {
             | Self::Periodic
             | Self::NewTopic
             | Self::Requested
-            // These reasons also arise when the client merely looks for another broker. A leader that really fails is reported as
-            // unresponsive.
+            // These reasons also arise when the client merely looks for another broker. A leader
+            // that really fails is reported as unresponsive.
             | Self::Connecting(_)
             | Self::Disconnected(_)
             | Self::RequestTimedOut(_) => false,
@@ -104,7 +105,8 @@ pub struct PlannedRequest {
     pub request: MetadataRequest,
     /// The response completes all calls of `request_update` up to this version.
     pub request_version: u64,
-    /// Whether the request contains only new topics. It then does not change the age of the complete view (KIP-526).
+    /// Whether the request contains only new topics. It then does not change the age of the
+    /// complete view (KIP-526).
     pub partial: bool,
     /// The reason.
     pub reason: RefreshReason,
@@ -134,7 +136,8 @@ pub struct RefreshReport {
     pub topics: Option<Vec<Arc<str>>>,
     /// The `host:port` of the broker, with its route if there is a tunnel.
     pub broker: Option<Arc<str>>,
-    /// The topics in the request that the client still does not know, usually because they do not exist. Empty if the refresh failed.
+    /// The topics in the request that the client still does not know, usually because they do not
+    /// exist. Empty if the refresh failed.
     pub missing_topics: Vec<Arc<str>>,
     /// The time from when the request was due until the result.
     pub took: Duration,

@@ -7,8 +7,8 @@ use crate::backoff::RetryBackoff;
 use crate::config::ClientConfig;
 use crate::time::Instant;
 
-/// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a topic a few milliseconds after its
-/// creation.
+/// The first pauses for a topic that the client has just begun to use. Kafka's brokers learn of a
+/// topic a few milliseconds after its creation.
 const NEW_TOPIC_BACKOFFS: [Duration; 4] = [
     Duration::from_millis(4),
     Duration::from_millis(8),
@@ -30,7 +30,8 @@ pub(super) struct RefreshSchedule {
     /// Earliest time of the next request. Does not apply to new topics.
     not_before: Instant,
     last_full_success: Option<Instant>,
-    /// Increases with each requested refresh. A response completes all requests up to the version of its request.
+    /// Increases with each requested refresh. A response completes all requests up to the version
+    /// of its request.
     request_version: u64,
     /// The last requested refresh of all topics and its reason, until a response completes it.
     needed: Option<(u64, RefreshReason)>,
@@ -112,7 +113,8 @@ impl RefreshSchedule {
         self.needed.map_or(RefreshReason::Periodic, |(_, reason)| reason)
     }
 
-    /// When the next request is due. [`Instant::FAR_FUTURE`] while the client must wait for a response first.
+    /// When the next request is due. [`Instant::FAR_FUTURE`] while the client must wait for a
+    /// response first.
     pub(super) fn next_at(&self, wanted: &WantedTopics) -> Instant {
         if !self.partial_in_flight && (wanted.has_fresh() || wanted.has_creations()) {
             return Instant::ORIGIN;
@@ -152,7 +154,8 @@ impl RefreshSchedule {
     }
 
     fn note_end(&mut self, planned: &PlannedRequest) {
-        let in_flight = if planned.partial { &mut self.partial_in_flight } else { &mut self.full_in_flight };
+        let in_flight =
+            if planned.partial { &mut self.partial_in_flight } else { &mut self.full_in_flight };
         *in_flight = false;
         self.was_partial = planned.partial;
     }
@@ -160,9 +163,10 @@ impl RefreshSchedule {
     pub(super) fn note_success(&mut self, planned: &PlannedRequest, now: Instant) {
         self.note_end(planned);
         if !planned.partial {
-            // A response satisfies only the refreshes that were requested before its request was sent. Suppose that a broker builds its
-            // response, a leader then changes, and a produce error requests a refresh while that response is still in flight. It names the
-            // old leader, so another request must follow (behaviour metadata_04).
+            // A response satisfies only the refreshes that were requested before its request was
+            // sent. Suppose that a broker builds its response, a leader then changes, and a produce
+            // error requests a refresh while that response is still in flight. It names the old
+            // leader, so another request must follow (behaviour metadata_04).
             self.needed = self.needed.filter(|(version, _)| *version > planned.request_version);
             self.last_full_success = Some(now);
         }
@@ -182,11 +186,19 @@ impl RefreshSchedule {
         self.new_topic_backoffs = &NEW_TOPIC_BACKOFFS;
     }
 
-    /// Starts the backoff after a response. `progress` means that it had changes, `lacks_topic` that a wanted topic is still unknown.
-    pub(super) fn start_backoff_after_response(&mut self, progress: bool, lacks_topic: bool, now: Instant) {
+    /// Starts the backoff after a response. `progress` means that it had changes, `lacks_topic`
+    /// that a wanted topic is still unknown.
+    pub(super) fn start_backoff_after_response(
+        &mut self,
+        progress: bool,
+        lacks_topic: bool,
+        now: Instant,
+    ) {
         let early = if lacks_topic { self.new_topic_backoffs.split_off_first() } else { None };
-        // The quick retries for a new topic do not increase the backoff. Otherwise they would delay the regular retries that follow.
-        self.equivalent = if progress { 0 } else { self.equivalent.saturating_add(early.is_none().into()) };
+        // The quick retries for a new topic do not increase the backoff. Otherwise they would delay
+        // the regular retries that follow.
+        self.equivalent =
+            if progress { 0 } else { self.equivalent.saturating_add(early.is_none().into()) };
         self.start_backoff(now);
         if let Some(early) = early {
             self.not_before = self.not_before.min(now + *early);
@@ -195,9 +207,10 @@ impl RefreshSchedule {
 
     /// Starts the backoff before the next request.
     pub(super) fn start_backoff(&mut self, now: Instant) {
-        // Requests about an unresponsive leader follow each other without a backoff. They must not postpone a full refresh forever
-        // (behaviour metadata_71).
-        let is_full_waiting = !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
+        // Requests about an unresponsive leader follow each other without a backoff. They must not
+        // postpone a full refresh forever (behaviour metadata_71).
+        let is_full_waiting =
+            !self.full_in_flight && (self.needed.is_some() || now >= self.expires_at());
         if self.was_partial && is_full_waiting {
             return;
         }

@@ -1,16 +1,18 @@
 //! [`StaleMetadataGuard`]: keeps the response of a broker that lags behind from undoing what the client knows (behaviour metadata_64).
 //!
-//! A response can contradict the view, for example with an older leader epoch or without a known topic. Either that broker's metadata is
-//! stale, or the cluster has really changed. So the client applies such a change only when further responses confirm it, if possible from
-//! another broker.
+//! A response can contradict the view, for example with an older leader epoch or without a known
+//! topic. Either that broker's metadata is stale, or the cluster has really changed. So the client
+//! applies such a change only when further responses confirm it, if possible from another broker.
 //!
-//! Neither of the simple rules works. Suppose that a consumer reads a topic with id B, and a lagging broker reports id A, from before the
-//! topic was recreated. A client that believed every response would reset its positions, and skip or repeat records. Now suppose that a
-//! cluster is restored from a backup, and a leader epoch goes from 9 back to 4. A client that ignored every lower epoch would keep using
-//! the old leader.
+//! Neither of the simple rules works. Suppose that a consumer reads a topic with id B, and a
+//! lagging broker reports id A, from before the topic was recreated. A client that believed every
+//! response would reset its positions, and skip or repeat records. Now suppose that a cluster is
+//! restored from a backup, and a leader epoch goes from 9 back to 4. A client that ignored every
+//! lower epoch would keep using the old leader.
 //!
-//! Counting responses is not enough either, because a lagging broker gives the same answer each time. So the responses must come from two
-//! brokers, or else span 5 s, in case the client can reach only one. See "Metadata" in docs/dev/design.md.
+//! Counting responses is not enough either, because a lagging broker gives the same answer each
+//! time. So the responses must come from two brokers, or else span 5 s, in case the client can
+//! reach only one. See "Metadata" in docs/dev/design.md.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +54,8 @@ impl StaleMetadataGuard {
     }
 }
 
-/// The changes that contradict the view, each with the responses that have reported it. They are kept from one metadata response to the next.
+/// The changes that contradict the view, each with the responses that have reported it. They are
+/// kept from one metadata response to the next.
 #[derive(Debug, Default)]
 pub(super) struct UnconfirmedChanges {
     /// The consecutive responses with an older leader epoch, by topic and partition.
@@ -64,7 +67,8 @@ pub(super) struct UnconfirmedChanges {
     pub(super) former_ids: FormerTopicIds,
 }
 
-/// After this time, the responses of one broker are enough. The client may be unable to reach the others.
+/// After this time, the responses of one broker are enough. The client may be unable to reach the
+/// others.
 const SECOND_BROKER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where and when a response came from.
@@ -87,30 +91,36 @@ pub(super) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Counts a response. Returns whether there are `responses_min` of them. A broker that lags behind cannot confirm itself.
+    /// Counts a response. Returns whether there are `responses_min` of them. A broker that lags
+    /// behind cannot confirm itself.
     pub(super) fn confirm(&mut self, source: ResponseSource, responses_min: u32) -> bool {
         self.responses = self.responses.saturating_add(1);
         let began_at = *self.began_at.get_or_insert(source.at);
         // A bootstrap address may belong to any broker, so it does not count as a second one.
-        self.has_second_broker |=
-            source.node.is_none_or(|node| node >= 0 && *self.first_broker.get_or_insert(node) != node);
+        self.has_second_broker |= source
+            .node
+            .is_none_or(|node| node >= 0 && *self.first_broker.get_or_insert(node) != node);
         self.responses >= responses_min
-            && (self.has_second_broker || source.brokers < 2 || source.at >= began_at + SECOND_BROKER_TIMEOUT)
+            && (self.has_second_broker
+                || source.brokers < 2
+                || source.at >= began_at + SECOND_BROKER_TIMEOUT)
     }
 }
 
 /// The number of former ids that the client remembers for one name.
 const IDS_MAX: usize = 4;
 
-/// The number of consecutive responses needed to accept a different topic id. Ids have no order, so we cannot tell which is newer. An
-/// unknown id may date from before the client first saw the topic, and a former id may be the right one if the response that replaced it
-/// was stale.
+/// The number of consecutive responses needed to accept a different topic id. Ids have no order, so
+/// we cannot tell which is newer. An unknown id may date from before the client first saw the
+/// topic, and a former id may be the right one if the response that replaced it was stale.
 const RESPONSES_MAX: u32 = 5;
 
-/// The number of responses needed to accept a new id if a broker has also rejected a request for an unknown topic.
+/// The number of responses needed to accept a new id if a broker has also rejected a request for an
+/// unknown topic.
 const RESPONSES_AFTER_UNKNOWN_TOPIC: u32 = 2;
 
-/// The ids that topics had before, to recognize a response from before a topic was recreated (behaviour metadata_05).
+/// The ids that topics had before, to recognize a response from before a topic was recreated
+/// (behaviour metadata_05).
 ///
 /// Each change of an id resets the positions of a consumer, which skips or repeats records.
 #[derive(Debug, Default)]
@@ -119,7 +129,8 @@ pub(super) struct FormerTopicIds {
     ids: BTreeMap<Arc<str>, Vec<Uuid>>,
     /// The consecutive responses with a different id than the known one.
     responses: BTreeMap<Arc<str>, Confirmation>,
-    /// Whether a broker has refused a request for an unknown topic or id, since the last response without unconfirmed changes.
+    /// Whether a broker has refused a request for an unknown topic or id, since the last response
+    /// without unconfirmed changes.
     has_unknown_topic_error: bool,
 }
 
@@ -133,7 +144,8 @@ impl FormerTopicIds {
         ids.truncate(IDS_MAX);
     }
 
-    /// Counts a response with this id. Returns whether to ignore it. A single broker cannot lag behind others.
+    /// Counts a response with this id. Returns whether to ignore it. A single broker cannot lag
+    /// behind others.
     pub(super) fn awaits_confirmation(
         &mut self,
         name: &Arc<str>,
@@ -162,7 +174,8 @@ impl FormerTopicIds {
         !is_accepted
     }
 
-    /// Whether the last response has had another id for the topic, and more responses must confirm it.
+    /// Whether the last response has had another id for the topic, and more responses must confirm
+    /// it.
     pub(super) fn has_unconfirmed_id(&self, name: &str) -> bool {
         self.responses.contains_key(name)
     }

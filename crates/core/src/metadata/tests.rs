@@ -12,7 +12,8 @@ type Change = fn(&mut MetadataResponse);
 
 /// Brokers 1 to 3, and the topic `t` with one partition.
 fn response() -> MetadataResponse {
-    let broker = |node_id| MetadataResponseBroker { node_id, host: "b".into(), port: node_id, rack: None };
+    let broker =
+        |node_id| MetadataResponseBroker { node_id, host: "b".into(), port: node_id, rack: None };
     let partitions = vec![MetadataResponsePartition {
         leader_id: 1,
         leader_epoch: 5,
@@ -26,7 +27,11 @@ fn response() -> MetadataResponse {
         partitions,
         ..Default::default()
     };
-    MetadataResponse { brokers: (1..=3).map(broker).collect(), topics: vec![topic], ..Default::default() }
+    MetadataResponse {
+        brokers: (1..=3).map(broker).collect(),
+        topics: vec![topic],
+        ..Default::default()
+    }
 }
 
 fn changed(change: impl FnOnce(&mut MetadataResponse)) -> MetadataResponse {
@@ -58,13 +63,17 @@ impl Metadata {
     }
 
     fn plan(&mut self) -> PlannedRequest {
-        self.next_request(self.next_update_at().max(self.view.updated_at)).expect("a request is due")
+        self.next_request(self.next_update_at().max(self.view.updated_at))
+            .expect("a request is due")
     }
 
     fn receive(&mut self, node: NodeId, reason: RefreshReason, response: &MetadataResponse) {
         self.request_update(reason);
         let planned = PlannedRequest { node: Some(node), ..self.plan() };
-        assert_eq!(self.handle_response(&planned, response, 13, planned.planned_at), UpdateOutcome::Updated);
+        assert_eq!(
+            self.handle_response(&planned, response, 13, planned.planned_at),
+            UpdateOutcome::Updated
+        );
         self.record_response_from(node);
     }
 
@@ -98,11 +107,18 @@ fn view_follows_each_field_of_a_response() {
         assert_eq!((metadata.changes(), has_progress), (expected, is_progress), "case {case}");
         let cluster = metadata.cluster();
         let nodes = cluster.nodes().map(|it| (&*it.host, i32::from(it.port), it.rack.as_deref()));
-        assert!(nodes.eq(response.brokers.iter().map(|it| (&*it.host, it.port, it.rack.as_deref()))));
+        assert!(nodes.eq(response.brokers.iter().map(|it| (
+            &*it.host,
+            it.port,
+            it.rack.as_deref()
+        ))));
         let topic = cluster.topic("t").expect("known");
         assert_eq!(topic.is_internal, response.topics[0].is_internal);
         let (known, sent) = (&topic.partitions[0], partition(&mut response));
-        assert_eq!((known.leader, known.leader_epoch), (Some(sent.leader_id), Some(sent.leader_epoch)));
+        assert_eq!(
+            (known.leader, known.leader_epoch),
+            (Some(sent.leader_id), Some(sent.leader_epoch))
+        );
         assert_eq!(
             [&*known.replicas, &*known.isr, &*known.offline_replicas],
             [&sent.replica_nodes, &sent.isr_nodes, &sent.offline_replicas]
@@ -160,7 +176,8 @@ fn metadata_64_change_is_confirmed_by_a_second_broker_or_a_timeout() {
         (&[-1, 1], 3, 0, false),
         (&[1, -1], 3, 0, false),
     ] {
-        let (mut confirmation, mut at, mut last) = (Confirmation::default(), Instant::ORIGIN, false);
+        let (mut confirmation, mut at, mut last) =
+            (Confirmation::default(), Instant::ORIGIN, false);
         for node in nodes {
             last = confirmation.confirm(ResponseSource { node: Some(*node), brokers, at }, 2);
             at += Duration::from_secs(seconds);
@@ -182,14 +199,22 @@ fn only_a_later_response_of_another_broker_confirms_one() {
 
 #[test]
 fn metadata_05_only_a_recent_unknown_topic_error_shortens_the_confirmation() {
-    let (requested, refused) = (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
+    let (requested, refused) =
+        (RefreshReason::Requested, RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
     for (before, first, needed) in [(requested, refused, 2), (refused, requested, 5)] {
         let mut metadata = Metadata::known();
         metadata.receive(1, before, &response());
         for count in 1..=needed {
-            metadata.receive(1 + count % 2, if count == 1 { first } else { requested }, &changed(other_id));
+            metadata.receive(
+                1 + count % 2,
+                if count == 1 { first } else { requested },
+                &changed(other_id),
+            );
             let is_accepted = metadata.cluster().topic_id("t") == Some(Uuid([2; 16]));
-            assert_eq!((is_accepted, metadata.may_be_recreated("t")), (count == needed, count < needed));
+            assert_eq!(
+                (is_accepted, metadata.may_be_recreated("t")),
+                (count == needed, count < needed)
+            );
         }
     }
 }
@@ -199,10 +224,16 @@ fn metadata_05_missing_topic_returns_at_once_with_its_last_id() {
     let mut metadata = Metadata::known();
     for (node, is_missing) in [(1, false), (2, true)] {
         metadata.receive(node, RefreshReason::Requested, &changed(unknown_topic));
-        assert_eq!(metadata.missing_topic_answered_at("t"), is_missing.then_some(metadata.view.updated_at));
+        assert_eq!(
+            metadata.missing_topic_answered_at("t"),
+            is_missing.then_some(metadata.view.updated_at)
+        );
     }
     metadata.receive(1, RefreshReason::Requested, &response());
-    assert!(metadata.cluster().topic("t").is_some() && metadata.missing_topic_answered_at("t").is_none());
+    assert!(
+        metadata.cluster().topic("t").is_some()
+            && metadata.missing_topic_answered_at("t").is_none()
+    );
     assert_eq!(metadata.missing_topic_answered_at("other"), None);
 }
 
@@ -224,9 +255,17 @@ fn metadata_07_leader_hint_brings_the_new_address() {
     for (host, port, is_new) in [("b", 2, false), ("other", 2, true), ("b", 9, true)] {
         let mut metadata = Metadata::known();
         let node = Node { id: 2, host: host.into(), port, rack: None };
-        assert!(metadata.apply_leader_hint("t", 0, LeaderHint { leader_id: 2, leader_epoch: 6 }, &[node]));
+        assert!(metadata.apply_leader_hint(
+            "t",
+            0,
+            LeaderHint { leader_id: 2, leader_epoch: 6 },
+            &[node]
+        ));
         assert_eq!(metadata.changes(), (true, is_new));
-        assert_eq!(metadata.cluster().node(2).map(|node| (&*node.host, node.port)), Some((host, port)));
+        assert_eq!(
+            metadata.cluster().node(2).map(|node| (&*node.host, node.port)),
+            Some((host, port))
+        );
     }
 }
 
@@ -255,7 +294,10 @@ fn failed_request_is_repeated_with_the_same_topics() {
         metadata.handle_failure(&failed, "refused", failed.planned_at);
         assert!(!metadata.refresh.is_in_flight());
         let next = metadata.plan();
-        assert_eq!((next.partial, next.reason, next.topics), (is_partial, failed.reason, failed.topics));
+        assert_eq!(
+            (next.partial, next.reason, next.topics),
+            (is_partial, failed.reason, failed.topics)
+        );
     }
 }
 
@@ -267,7 +309,10 @@ fn request_has_the_first_reason_since_the_previous_one() {
     let first = metadata.plan();
     metadata.request_update(RefreshReason::NewerEpoch);
     metadata.handle_response(&first, &response(), 13, first.planned_at);
-    assert_eq!((first.reason, metadata.plan().reason), (RefreshReason::Requested, RefreshReason::NewerEpoch));
+    assert_eq!(
+        (first.reason, metadata.plan().reason),
+        (RefreshReason::Requested, RefreshReason::NewerEpoch)
+    );
 }
 
 #[test]

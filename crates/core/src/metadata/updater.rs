@@ -1,4 +1,5 @@
-//! Sends metadata requests (Kafka: `DefaultMetadataUpdater`). A silent broker does not delay a refresh: the updater asks another one.
+//! Sends metadata requests (Kafka: `DefaultMetadataUpdater`). A silent broker does not delay a
+//! refresh: the updater asks another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,8 +13,9 @@ use crate::backoff::RETRY_MIN;
 use crate::cluster::Cluster;
 use crate::config::ClientConfig;
 use crate::network::{
-    Attempts, ClientRequest, ClientResponse, DisconnectCause, LeastLoaded, NetworkClient, NodeId, NodeLane,
-    NodeReadiness, NodeStateChange, RequestFailure, RequestOwner, RequestToken, Response, StateChange,
+    Attempts, ClientRequest, ClientResponse, DisconnectCause, LeastLoaded, NetworkClient, NodeId,
+    NodeLane, NodeReadiness, NodeStateChange, RequestFailure, RequestOwner, RequestToken, Response,
+    StateChange,
 };
 use crate::time::Instant;
 use crate::warnings::{Activity, FailureStreak, Warnings};
@@ -23,17 +25,21 @@ const OLDEST_VERSION: i16 = 1;
 /// The oldest Metadata version that can disable the automatic creation of topics.
 const OLDEST_VERSION_WITHOUT_CREATION: i16 = 4;
 
-/// If a metadata request has no response after this time, the updater sends it to another broker too. The first response wins.
+/// If a metadata request has no response after this time, the updater sends it to another broker
+/// too. The first response wins.
 const HEDGE_AFTER: Duration = Duration::from_millis(250);
 
-/// While an unresponsive broker leads partitions, the updater asks for their leaders at this interval.
+/// While an unresponsive broker leads partitions, the updater asks for their leaders at this
+/// interval.
 const UNRESPONSIVE_LOOKUP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long a refresh avoids the nodes on which its request has failed, while it waits for a connection to any other node.
+/// How long a refresh avoids the nodes on which its request has failed, while it waits for a
+/// connection to any other node.
 ///
-/// Avoiding a failed node must stay a preference. Suppose that two of three bootstrap hosts are gone, and the third drops one request while
-/// it restarts. The attempts to connect to the other two never succeed and never stop, so without this limit the only broker that works would
-/// not be asked again (behaviour metadata_73).
+/// Avoiding a failed node must stay a preference. Suppose that two of three bootstrap hosts are
+/// gone, and the third drops one request while it restarts. The attempts to connect to the other
+/// two never succeed and never stop, so without this limit the only broker that works would not be
+/// asked again (behaviour metadata_73).
 const OTHER_NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A metadata request in flight.
@@ -52,11 +58,13 @@ pub struct MetadataUpdater {
     rebootstrap_trigger: Duration,
     /// At most one request for all topics and one for some topics.
     in_flight: Vec<RefreshInFlight>,
-    /// The nodes whose request has failed since the last success or backoff. The updater prefers the other nodes.
+    /// The nodes whose request has failed since the last success or backoff. The updater prefers
+    /// the other nodes.
     failed: BTreeSet<NodeId>,
     /// Since when a refresh has been due without a successful response (KIP-1102).
     due_since: Option<Instant>,
-    /// Since when a refresh has been due without a connection that is ready. The updater then waits for the next event or `wake_at`.
+    /// Since when a refresh has been due without a connection that is ready. The updater then waits
+    /// for the next event or `wake_at`.
     blocked_since: Option<Instant>,
     /// While blocked: when to select a broker again.
     wake_at: Instant,
@@ -65,7 +73,8 @@ pub struct MetadataUpdater {
     known_nodes: Option<Arc<Cluster>>,
     /// While a broker is unresponsive: when to ask for the leaders of its partitions again.
     ask_leaders_at: Instant,
-    /// The earliest time of the next such request. Limits the rate if several brokers become unresponsive.
+    /// The earliest time of the next such request. Limits the rate if several brokers become
+    /// unresponsive.
     may_ask_leaders_at: Instant,
     streaks: RefreshStreaks,
 }
@@ -87,7 +96,13 @@ impl RefreshStreaks {
         now: Instant,
     ) {
         if let Some(cause) = metadata.last_failure() {
-            return warnings.note_failure(&mut self.cluster, Activity::Metadata, "the cluster", cause, now);
+            return warnings.note_failure(
+                &mut self.cluster,
+                Activity::Metadata,
+                "the cluster",
+                cause,
+                now,
+            );
         }
         self.cluster.end();
         let errors = &metadata.view.topic_errors;
@@ -96,7 +111,13 @@ impl RefreshStreaks {
             let Some(code) = errors.get(topic) else { continue };
             let streak = self.topics.entry(Arc::clone(topic)).or_default();
             let cause = format_args!("{code}: {}", code.message());
-            warnings.note_failure(streak, Activity::Metadata, format_args!("topic `{topic}`"), cause, now);
+            warnings.note_failure(
+                streak,
+                Activity::Metadata,
+                format_args!("topic `{topic}`"),
+                cause,
+                now,
+            );
         }
     }
 }
@@ -108,7 +129,8 @@ impl MetadataUpdater {
             request_timeout: config.request_timeout,
             hedge_after: if config.hedges_requests() { HEDGE_AFTER } else { Duration::MAX },
             rebootstrap: config.rebootstrap,
-            // Enforce a minimum. With 0, the trigger would be due again at once, and the driver would never sleep.
+            // Enforce a minimum. With 0, the trigger would be due again at once, and the driver
+            // would never sleep.
             rebootstrap_trigger: config.rebootstrap_trigger.max(RETRY_MIN),
             in_flight: Vec::new(),
             failed: BTreeSet::new(),
@@ -123,7 +145,8 @@ impl MetadataUpdater {
         }
     }
 
-    /// Handles callers' requests, passes new nodes to the network client and sends the metadata requests that are due.
+    /// Handles callers' requests, passes new nodes to the network client and sends the metadata
+    /// requests that are due.
     pub fn poll(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) {
         metadata.poll(now);
         metadata.publish_changes();
@@ -158,14 +181,19 @@ impl MetadataUpdater {
     /// The time of the next [`poll`](Self::poll), if no event comes before.
     pub fn next_timeout(&self, metadata: &Metadata) -> Option<Instant> {
         let due = metadata.next_update_at();
-        let due = if self.blocked_since.is_some() && due <= self.polled_at { self.wake_at } else { due };
-        let trigger =
-            self.due_since.filter(|_| self.rebootstrap).map(|since| since + self.rebootstrap_trigger);
+        let due =
+            if self.blocked_since.is_some() && due <= self.polled_at { self.wake_at } else { due };
+        let trigger = self
+            .due_since
+            .filter(|_| self.rebootstrap)
+            .map(|since| since + self.rebootstrap_trigger);
         // A hedge that is due but found no broker waits for the next event.
-        let hedges = self.in_flight.iter().map(|refresh| refresh.attempts.hedge_at(self.hedge_after));
+        let hedges =
+            self.in_flight.iter().map(|refresh| refresh.attempts.hedge_at(self.hedge_after));
         let hedges = hedges.filter(|at| *at > self.polled_at);
         let hedge = hedges.min().unwrap_or(Instant::FAR_FUTURE);
-        let at = due.min(trigger.unwrap_or(Instant::FAR_FUTURE)).min(self.ask_leaders_at).min(hedge);
+        let at =
+            due.min(trigger.unwrap_or(Instant::FAR_FUTURE)).min(self.ask_leaders_at).min(hedge);
         Some(at).filter(|at| *at != Instant::FAR_FUTURE)
     }
 
@@ -181,9 +209,11 @@ impl MetadataUpdater {
     /// Sends the request that is due. Returns whether it was sent.
     fn ask(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
         let mut candidate = self.candidate(network, now);
-        // With a short reconnect.backoff.ms there is always a candidate to retry, so we also check whether all nodes have failed.
-        let has_no_usable_node = candidate
-            .is_none_or(|found| found.readiness != NodeReadiness::Ready && network.have_all_failed(now));
+        // With a short reconnect.backoff.ms there is always a candidate to retry, so we also check
+        // whether all nodes have failed.
+        let has_no_usable_node = candidate.is_none_or(|found| {
+            found.readiness != NodeReadiness::Ready && network.have_all_failed(now)
+        });
         if has_no_usable_node && self.bootstrap_again(metadata, network, now) {
             candidate = self.candidate(network, now);
         }
@@ -193,8 +223,10 @@ impl MetadataUpdater {
             }
             Some(LeastLoaded { node, readiness: NodeReadiness::CanConnect, .. }) => {
                 network.ready(node, now);
-                // The node is connecting now. Select again when the connection attempt takes too long.
-                self.wake_at = network.least_loaded_node(now).map_or(now, |found| found.check_again_at);
+                // The node is connecting now. Select again when the connection attempt takes too
+                // long.
+                self.wake_at =
+                    network.least_loaded_node(now).map_or(now, |found| found.check_again_at);
             }
             Some(connecting) => self.wake_at = connecting.check_again_at,
             None => self.wake_at = network.next_candidate_at(now),
@@ -202,8 +234,9 @@ impl MetadataUpdater {
         false
     }
 
-    /// While unresponsive brokers lead partitions, asks the other brokers for the current leaders, at an interval. It also checks
-    /// whether they respond again, because that is the only other way for these questions to end.
+    /// While unresponsive brokers lead partitions, asks the other brokers for the current leaders,
+    /// at an interval. It also checks whether they respond again, because that is the only other
+    /// way for these questions to end.
     fn ask_about_unresponsive_leaders(
         &mut self,
         metadata: &mut Metadata,
@@ -222,7 +255,8 @@ impl MetadataUpdater {
         self.ask_leaders_at = if lead { self.may_ask_leaders_at } else { Instant::FAR_FUTURE };
     }
 
-    /// Asks whether an unresponsive broker is still in the cluster, at most once in an interval. Returns when to ask again.
+    /// Asks whether an unresponsive broker is still in the cluster, at most once in an interval.
+    /// Returns when to ask again.
     pub(crate) fn ask_about_broker(
         &mut self,
         node: NodeId,
@@ -237,7 +271,8 @@ impl MetadataUpdater {
         self.may_ask_leaders_at
     }
 
-    /// Sends a request to another broker too if the first one has not responded for [`HEDGE_AFTER`].
+    /// Sends a request to another broker too if the first one has not responded for
+    /// [`HEDGE_AFTER`].
     fn hedge(&mut self, network: &mut NetworkClient, now: Instant) {
         let Self { in_flight, failed, request_timeout, hedge_after, .. } = self;
         for RefreshInFlight { planned, attempts } in in_flight {
@@ -258,7 +293,8 @@ impl MetadataUpdater {
         self.untried(network, now).or_else(|| network.least_loaded_node(now))
     }
 
-    /// The least loaded node that has not failed recently, unless it has been connecting for so long that it may be dead.
+    /// The least loaded node that has not failed recently, unless it has been connecting for so
+    /// long that it may be dead.
     fn untried(&self, network: &mut NetworkClient, now: Instant) -> Option<LeastLoaded> {
         let found = network.least_loaded_but(now, |node| self.failed.contains(&node))?;
         (found.readiness != NodeReadiness::Connecting || !network.is_unresponsive(found.node))
@@ -275,7 +311,11 @@ impl MetadataUpdater {
         let Some(mut planned) = metadata.next_request(now) else { return false };
         planned.broker = Some(network.address(node));
         let Some(token) = transmit(&planned, node, self.request_timeout, network, now) else {
-            metadata.handle_failure(&planned, "the selected broker does not accept requests now", now);
+            metadata.handle_failure(
+                &planned,
+                "the selected broker does not accept requests now",
+                now,
+            );
             return false;
         };
         let mut attempts = Attempts::default();
@@ -284,7 +324,8 @@ impl MetadataUpdater {
         true
     }
 
-    /// Handles the response or failure of a metadata request. Ignores it if another broker has already answered the same request.
+    /// Handles the response or failure of a metadata request. Ignores it if another broker has
+    /// already answered the same request.
     pub fn handle_response(
         &mut self,
         response: ClientResponse,
@@ -303,7 +344,9 @@ impl MetadataUpdater {
         let mut planned = self.in_flight.remove(place).planned;
         (planned.broker, planned.node) = (Some(network.address(node)), Some(node));
         match result {
-            Ok(response) => self.decode_and_apply(&planned, &response, node, metadata, network, now),
+            Ok(response) => {
+                self.decode_and_apply(&planned, &response, node, metadata, network, now)
+            }
             Err(failure) => self.handle_failure(&planned, &failure, node, metadata, network, now),
         }
         self.streaks.report(&planned, metadata, &mut network.warnings, now);
@@ -337,7 +380,8 @@ impl MetadataUpdater {
                 self.failed.insert(node);
             }
             UpdateOutcome::OtherCluster => {
-                // Close the connection, so that the handshake of the next one checks the cluster id.
+                // Close the connection, so that the handshake of the next one checks the cluster
+                // id.
                 network.close(node, "the connection leads to another cluster", now);
                 self.failed.insert(node);
             }
@@ -359,12 +403,14 @@ impl MetadataUpdater {
     ) {
         let text = failure.to_string();
         self.failed(planned, &text, node, metadata, network, now);
-        if matches!(failure, RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_)) {
+        if matches!(failure, RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))
+        {
             metadata.fail_fatally(&text);
         }
     }
 
-    /// Handles a failed request. The next attempt goes to another broker immediately. If all have failed, it waits for the backoff.
+    /// Handles a failed request. The next attempt goes to another broker immediately. If all have
+    /// failed, it waits for the backoff.
     fn failed(
         &mut self,
         planned: &PlannedRequest,
@@ -383,11 +429,13 @@ impl MetadataUpdater {
         }
     }
 
-    /// Handles a connection's state change: requests a refresh if necessary, and stores the failure for later error messages.
+    /// Handles a connection's state change: requests a refresh if necessary, and stores the failure
+    /// for later error messages.
     pub fn handle_state_change(&mut self, change: &NodeStateChange, metadata: &mut Metadata) {
         let node = change.node.id;
         match &change.change {
-            // Connecting to a bootstrap address needs no new refresh: it happens for one that is already due.
+            // Connecting to a bootstrap address needs no new refresh: it happens for one that is
+            // already due.
             StateChange::Connecting if node >= 0 => {
                 metadata.request_update(RefreshReason::Connecting(node));
             }
@@ -400,7 +448,8 @@ impl MetadataUpdater {
             StateChange::Connecting | StateChange::Ready | StateChange::RespondsAgain => {}
             StateChange::Disconnected { cause, .. } => {
                 let Some(failure) = change.failure() else { return };
-                // Do not record a dropped first request as the cause, because the next attempt will find a more precise one.
+                // Do not record a dropped first request as the cause, because the next attempt will
+                // find a more precise one.
                 if *cause != DisconnectCause::FirstRequestDropped {
                     metadata.note_connection_failure(&change.advertised_address, &failure);
                 }
@@ -419,12 +468,18 @@ impl MetadataUpdater {
         network: &mut NetworkClient,
         now: Instant,
     ) -> bool {
-        let has_lost_all_brokers = !network.any_connected(now) && !metadata.cluster().is_bootstrap();
+        let has_lost_all_brokers =
+            !network.any_connected(now) && !metadata.cluster().is_bootstrap();
         self.rebootstrap && has_lost_all_brokers && self.start_again(metadata, network, now)
     }
 
     /// Starts again from bootstrap.servers if refreshes have failed for too long (KIP-1102).
-    fn trigger_rebootstrap(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) {
+    fn trigger_rebootstrap(
+        &mut self,
+        metadata: &mut Metadata,
+        network: &mut NetworkClient,
+        now: Instant,
+    ) {
         let Some(since) = self.due_since.filter(|_| self.rebootstrap) else { return };
         if now >= since + self.rebootstrap_trigger {
             self.due_since = Some(now);
@@ -432,7 +487,12 @@ impl MetadataUpdater {
         }
     }
 
-    fn start_again(&mut self, metadata: &mut Metadata, network: &mut NetworkClient, now: Instant) -> bool {
+    fn start_again(
+        &mut self,
+        metadata: &mut Metadata,
+        network: &mut NetworkClient,
+        now: Instant,
+    ) -> bool {
         if !metadata.rebootstrap(now) {
             return false;
         }
@@ -452,8 +512,8 @@ fn transmit(
     network: &mut NetworkClient,
     now: Instant,
 ) -> Option<RequestToken> {
-    // An older broker lacks the flag, and may create topics on every request. We ask it anyway, because the client cannot work without
-    // metadata.
+    // An older broker lacks the flag, and may create topics on every request. We ask it anyway,
+    // because the client cannot work without metadata.
     let with_flag = VersionRange::new(OLDEST_VERSION_WITHOUT_CREATION, i16::MAX);
     let creates = planned.request.allow_auto_topic_creation
         || (planned.is_creation_allowed

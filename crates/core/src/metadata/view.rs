@@ -33,7 +33,8 @@ pub struct MetadataView {
     pub topic_errors: Arc<BTreeMap<Arc<str>, ErrorCode>>,
     /// An error that a retry cannot solve.
     pub fatal: Option<Arc<str>>,
-    /// The last failure to connect or to refresh, with the broker's address. `None` after a success.
+    /// The last failure to connect or to refresh, with the broker's address. `None` after a
+    /// success.
     pub last_failure: Option<Arc<str>>,
     /// Why brokers could not be connected since the last success, by address.
     pub connection_failures: Arc<BTreeMap<Arc<str>, Arc<str>>>,
@@ -48,7 +49,8 @@ pub(super) struct AuthenticationFailures {
     pub(super) count: u64,
     /// `None` after a successful connection.
     pub(super) last: Option<AuthenticationFailure>,
-    /// The last refusal in a login outage, which ends no wait by itself. `None` after a successful connection.
+    /// The last refusal in a login outage, which ends no wait by itself. `None` after a successful
+    /// connection.
     pub(super) outage: Option<AuthenticationFailure>,
 }
 
@@ -133,12 +135,14 @@ impl MetadataHandle {
         self.view().authentication.outage.clone()
     }
 
-    /// Returns a listener for the next change of the view. Create the listener before reading the view, or a change may be missed.
+    /// Returns a listener for the next change of the view. Create the listener before reading the
+    /// view, or a change may be missed.
     pub fn listen(&self) -> EventListener {
         self.shared.updated.listen()
     }
 
-    /// Requests a topic: immediately if it is new, after the backoff if the last response did not contain it. Renews the topic's expiry.
+    /// Requests a topic: immediately if it is new, after the backoff if the last response did not
+    /// contain it. Renews the topic's expiry.
     ///
     /// Returns false if too many requests are waiting. Try again after the next update.
     pub fn want_topic(&self, topic: &str) -> bool {
@@ -154,8 +158,8 @@ impl MetadataHandle {
         true
     }
 
-    /// Requests a refresh of all topics that the client uses. Returns the current version: the refresh is complete when the view has a
-    /// greater one.
+    /// Requests a refresh of all topics that the client uses. Returns the current version: the
+    /// refresh is complete when the view has a greater one.
     pub fn request_update(&self, reason: RefreshReason) -> u64 {
         // Read the version before requesting. A concurrent update must not count as the response.
         let version = self.view().version;

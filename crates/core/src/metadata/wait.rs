@@ -1,4 +1,5 @@
-//! The waits of callers: for a topic's partitions before a record is sent (Kafka: `KafkaProducer.waitOnMetadata`), or for a failed login.
+//! The waits of callers: for a topic's partitions before a record is sent (Kafka:
+//! `KafkaProducer.waitOnMetadata`), or for a failed login.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -33,7 +34,9 @@ pub enum MetadataError {
         topic: Arc<str>,
     },
     /// The topic name is invalid.
-    #[error("`{topic}` is not a valid topic name: use 1 to 249 of the characters a-z A-Z 0-9 . _ -")]
+    #[error(
+        "`{topic}` is not a valid topic name: use 1 to 249 of the characters a-z A-Z 0-9 . _ -"
+    )]
     InvalidTopic {
         /// The name.
         topic: Arc<str>,
@@ -47,7 +50,10 @@ pub enum MetadataError {
         code: ErrorCode,
     },
     /// The topic does not have this partition.
-    #[error("partition {partition} of topic `{topic}` is out of range: the topic has the partitions {count}")]
+    #[error(
+        "partition {partition} of topic `{topic}` is out of range: the topic has the partitions \
+         {count}"
+    )]
     PartitionOutOfRange {
         /// The topic.
         topic: Arc<str>,
@@ -93,7 +99,8 @@ impl Error {
             }
             MetadataError::Authentication(failure) => failure.clone().into(),
             MetadataError::Closed => of_kind(ErrorKind::Closed),
-            // If the client has ended without `close`, it has a bug. Otherwise it cannot work with these brokers.
+            // If the client has ended without `close`, it has a bug. Otherwise it cannot work with
+            // these brokers.
             MetadataError::Fatal(_) if view.closed => of_kind(ErrorKind::Bug).fatal(true),
             MetadataError::Fatal(_) => of_kind(ErrorKind::Unsupported).fatal(true),
         }
@@ -112,15 +119,16 @@ enum TopicPresence {
 
 /// One caller's wait for a topic, as a state machine.
 ///
-/// The caller repeats: [`MetadataHandle::listen`], then [`poll`](Self::poll), and while that is pending, await the listener or the
-/// deadline.
+/// The caller repeats: [`MetadataHandle::listen`], then [`poll`](Self::poll), and while that is
+/// pending, await the listener or the deadline.
 #[derive(Debug)]
 pub struct MetadataWait {
     topic: Arc<str>,
     partition: Option<i32>,
     deadline: Instant,
     started: Option<Instant>,
-    /// The version of the view when the topic was requested. Only a newer view contains the response.
+    /// The version of the view when the topic was requested. Only a newer view contains the
+    /// response.
     asked_at: Option<u64>,
     /// The number of authentication failures before this wait. Only a later one ends it.
     earlier_failures: Option<u64>,
@@ -144,11 +152,16 @@ impl MetadataWait {
         self.deadline
     }
 
-    /// Ready if the topic's partitions are known or the wait has failed. Otherwise it requests the topic.
+    /// Ready if the topic's partitions are known or the wait has failed. Otherwise it requests the
+    /// topic.
     ///
     /// # Errors
     /// The reason why the topic is not available, see [`MetadataError`].
-    pub fn poll(&mut self, metadata: &MetadataHandle, now: Instant) -> Poll<Result<(), MetadataError>> {
+    pub fn poll(
+        &mut self,
+        metadata: &MetadataHandle,
+        now: Instant,
+    ) -> Poll<Result<(), MetadataError>> {
         let started = *self.started.get_or_insert(now);
         let view = metadata.view();
         if view.closed {
@@ -166,8 +179,11 @@ impl MetadataWait {
         if let Some(error) = self.final_error(&view, &presence) {
             return Poll::Ready(Err(error));
         }
-        // Request the topic once per version of the view. Also with max.block.ms=0: the next call then finds the topic.
-        if self.asked_at.is_none_or(|asked| view.version > asked) && metadata.want_topic(&self.topic) {
+        // Request the topic once per version of the view. Also with max.block.ms=0: the next call
+        // then finds the topic.
+        if self.asked_at.is_none_or(|asked| view.version > asked)
+            && metadata.want_topic(&self.topic)
+        {
             self.asked_at = Some(view.version);
         }
         if now >= self.deadline {
@@ -183,7 +199,9 @@ impl MetadataWait {
     }
 
     fn presence(&self, view: &MetadataView, now: Instant) -> TopicPresence {
-        let Some(topic) = view.cluster.topic(&self.topic).filter(|topic| !topic.partitions.is_empty()) else {
+        let Some(topic) =
+            view.cluster.topic(&self.topic).filter(|topic| !topic.partitions.is_empty())
+        else {
             return TopicPresence::Absent;
         };
         topic.touch(now);
@@ -195,8 +213,8 @@ impl MetadataWait {
         }
     }
 
-    /// The error of the topic or partition in the last response, for callers that do not wait for the next one. `None` if the topic is not
-    /// known yet.
+    /// The error of the topic or partition in the last response, for callers that do not wait for
+    /// the next one. `None` if the topic is not known yet.
     pub fn last_error(&self, metadata: &MetadataHandle, now: Instant) -> Option<MetadataError> {
         let view = metadata.view();
         let failure = view.authentication.last.clone().map(MetadataError::Authentication);
@@ -208,7 +226,8 @@ impl MetadataWait {
         if let Some(reason) = &view.fatal {
             return Some(MetadataError::Fatal(Arc::clone(reason)));
         }
-        let is_invalid = view.topic_errors.get(&self.topic) == Some(&ErrorCode::INVALID_TOPIC_EXCEPTION);
+        let is_invalid =
+            view.topic_errors.get(&self.topic) == Some(&ErrorCode::INVALID_TOPIC_EXCEPTION);
         // Other errors may be outdated: trust them only in a response that is newer than this wait.
         let is_fresh = self.asked_at.is_some_and(|asked| view.version > asked);
         if is_invalid || is_fresh { self.refused(view, presence) } else { None }
@@ -217,7 +236,9 @@ impl MetadataWait {
     fn refused(&self, view: &MetadataView, presence: &TopicPresence) -> Option<MetadataError> {
         let topic = Arc::clone(&self.topic);
         match (presence, view.topic_errors.get(&self.topic).copied()) {
-            (_, Some(ErrorCode::INVALID_TOPIC_EXCEPTION)) => Some(MetadataError::InvalidTopic { topic }),
+            (_, Some(ErrorCode::INVALID_TOPIC_EXCEPTION)) => {
+                Some(MetadataError::InvalidTopic { topic })
+            }
             (TopicPresence::OutOfRange(count), _) => Some(MetadataError::PartitionOutOfRange {
                 topic,
                 partition: self.partition.unwrap_or_default(),
@@ -242,7 +263,8 @@ impl MetadataWait {
 
 /// Ends a caller's wait when no broker accepts the client (behaviour security_30).
 ///
-/// Reports each authentication failure that happens after its creation. So a new call waits for a new attempt.
+/// Reports each authentication failure that happens after its creation. So a new call waits for a
+/// new attempt.
 #[derive(Debug)]
 pub struct AuthenticationWatch {
     metadata: MetadataHandle,

@@ -1,4 +1,5 @@
-//! The topics that the client uses: when each was last used, and which ones still need a metadata response (KIP-526).
+//! The topics that the client uses: when each was last used, and which ones still need a metadata
+//! response (KIP-526).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::time::Instant;
 /// A topic that needs a metadata response.
 #[derive(Clone, Copy, Debug)]
 struct PendingTopicRefresh {
-    /// Whether no request has contained the topic yet. Its first request does not wait for the backoff.
+    /// Whether no request has contained the topic yet. Its first request does not wait for the
+    /// backoff.
     fresh: bool,
     /// Whether a request with the topic is in flight.
     is_in_flight: bool,
@@ -26,11 +28,14 @@ struct PendingTopicRefresh {
 pub(super) struct WantedTopics {
     /// When each topic was last used, in nanoseconds. The snapshots share this value.
     topics: BTreeMap<Arc<str>, Arc<AtomicU64>>,
-    /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every poll.
+    /// The topics that need a response, a subset of `topics`. Usually empty, and checked at every
+    /// poll.
     pending: BTreeMap<Arc<str>, PendingTopicRefresh>,
-    /// The topics that a record or a call has waited for since their last response. Only these may be created (behaviour metadata_65).
+    /// The topics that a record or a call has waited for since their last response. Only these may
+    /// be created (behaviour metadata_65).
     awaited: BTreeSet<Arc<str>>,
-    /// The awaited topics that turned out to be missing when we requested them without allowing auto-creation.
+    /// The awaited topics that turned out to be missing when we requested them without allowing
+    /// auto-creation.
     creations: BTreeSet<Arc<str>>,
 }
 
@@ -70,13 +75,19 @@ impl WantedTopics {
         self.awaited.insert(Arc::clone(topic));
     }
 
-    /// Whether a request may create these topics. A Metadata request has a single flag for all its topics.
+    /// Whether a request may create these topics. A Metadata request has a single flag for all its
+    /// topics.
     pub(super) fn may_create(&self, topics: &[Arc<str>]) -> bool {
         topics.iter().all(|topic| self.awaited.contains(topic))
     }
 
-    /// Handles the response for these topics. An awaited one for which `needs_creation` is true gets a request that creates it.
-    pub(super) fn plan_creations(&mut self, topics: &[Arc<str>], needs_creation: impl Fn(&str) -> bool) {
+    /// Handles the response for these topics. An awaited one for which `needs_creation` is true
+    /// gets a request that creates it.
+    pub(super) fn plan_creations(
+        &mut self,
+        topics: &[Arc<str>],
+        needs_creation: impl Fn(&str) -> bool,
+    ) {
         for topic in topics {
             if self.awaited.contains(topic) && needs_creation(topic) {
                 self.creations.insert(Arc::clone(topic));
@@ -95,18 +106,28 @@ impl WantedTopics {
         std::mem::take(&mut self.creations).into_iter().collect()
     }
 
-    /// Requests a topic again after the backoff. The response to a request that is already in flight does not count.
+    /// Requests a topic again after the backoff. The response to a request that is already in
+    /// flight does not count.
     pub(super) fn ask_again(&mut self, topic: &str, request_version: u64, reason: RefreshReason) {
         let Some((name, _)) = self.topics.get_key_value(topic) else { return };
         match self.pending.get_mut(topic) {
             // It has not been sent yet. Keep the first reason.
             Some(pending) if !pending.is_in_flight => pending.request_version = request_version,
             Some(pending) => {
-                *pending = PendingTopicRefresh { fresh: false, is_in_flight: false, request_version, reason }
+                *pending = PendingTopicRefresh {
+                    fresh: false,
+                    is_in_flight: false,
+                    request_version,
+                    reason,
+                }
             }
             None => {
-                let pending =
-                    PendingTopicRefresh { fresh: false, is_in_flight: false, request_version, reason };
+                let pending = PendingTopicRefresh {
+                    fresh: false,
+                    is_in_flight: false,
+                    request_version,
+                    reason,
+                };
                 self.pending.insert(Arc::clone(name), pending);
             }
         }
@@ -145,7 +166,11 @@ impl WantedTopics {
     /// Handles the response to a request for these topics.
     pub(super) fn answered(&mut self, topics: &[Arc<str>], request_version: u64) {
         for topic in topics {
-            if self.pending.get(topic).is_some_and(|pending| pending.request_version <= request_version) {
+            if self
+                .pending
+                .get(topic)
+                .is_some_and(|pending| pending.request_version <= request_version)
+            {
                 self.pending.remove(topic);
             }
         }
@@ -160,12 +185,14 @@ impl WantedTopics {
         }
     }
 
-    /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a response (behaviour metadata_10).
+    /// Removes the topics that were not used for `max_idle`. Keeps topics that have never had a
+    /// response (behaviour metadata_10).
     pub(super) fn expire(&mut self, max_idle: Duration, now: Instant) {
         let Self { topics, pending, awaited, creations } = self;
         topics.retain(|name, last_used| {
             let last_used = Instant::from_nanos(last_used.load(Ordering::Relaxed));
-            let new = pending.get(name).is_some_and(|pending| pending.reason == RefreshReason::NewTopic);
+            let new =
+                pending.get(name).is_some_and(|pending| pending.reason == RefreshReason::NewTopic);
             let keep = new || now - last_used < max_idle;
             if !keep {
                 pending.remove(name);

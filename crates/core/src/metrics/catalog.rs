@@ -30,7 +30,8 @@ pub(super) struct MetricRow {
 }
 
 impl MetricsRole {
-    /// Returns the tables of this kind of client, with their groups. Those of the whole client come first.
+    /// Returns the tables of this kind of client, with their groups. Those of the whole client come
+    /// first.
     pub(super) fn tables(self) -> Vec<(&'static str, MetricScope, &'static [MetricRow])> {
         use MetricScope::{Client, Node, Partition, Topic};
         let fetch = "consumer-fetch-manager-metrics";
@@ -75,13 +76,17 @@ impl MetricsRole {
             ]),
             Self::Admin => {}
         }
-        tables.extend([(node, Node, TRAFFIC), (node, Node, NODE), ("kafka-metrics-count", Client, COUNT)]);
+        tables.extend([
+            (node, Node, TRAFFIC),
+            (node, Node, NODE),
+            ("kafka-metrics-count", Client, COUNT),
+        ]);
         tables
     }
 }
 
-/// Each line has a sensor, the start of a name, the statistics, and a description. A statistic adds its suffix to the name, unless it has `=`
-/// with another one.
+/// Each line has a sensor, the start of a name, the statistics, and a description. A statistic adds
+/// its suffix to the name, unless it has `=` with another one.
 macro_rules! rows {
     ($($sensor:ident $name:literal [$($stat:ident $(= $suffix:literal)?)+] $help:literal)+) => {
         &[$($(MetricRow {

@@ -19,13 +19,16 @@ use crate::time::{Instant, WallClock};
 /// The metrics of a broker or a topic are removed after this time without use.
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// Reads current values, such as the free memory, into the copy of the sensors from which a snapshot is made.
+/// Reads current values, such as the free memory, into the copy of the sensors from which a
+/// snapshot is made.
 type Probe = Box<dyn Fn(&mut Sensors) + Send + Sync>;
 
-/// Adds metrics that only some clients of a kind have to a snapshot. It gets the client's labels and the time.
+/// Adds metrics that only some clients of a kind have to a snapshot. It gets the client's labels
+/// and the time.
 pub type MetricsExtension = Box<dyn Fn(&mut Metrics, &MetricLabels, Instant) + Send + Sync>;
 
-/// The metrics of a client, shared by its driver and its callers. No other lock is taken under the lock of the sensors.
+/// The metrics of a client, shared by its driver and its callers. No other lock is taken under the
+/// lock of the sensors.
 pub struct ClientMetrics {
     labels: MetricLabels,
     sensors: Mutex<Sensors>,
@@ -35,7 +38,8 @@ pub struct ClientMetrics {
     extension: OnceLock<MetricsExtension>,
 }
 
-/// All sensors of a client. A clone shares the sets until they change, so a snapshot holds the lock only briefly.
+/// All sensors of a client. A clone shares the sets until they change, so a snapshot holds the lock
+/// only briefly.
 #[derive(Clone, Debug)]
 pub struct Sensors {
     clock: SampleClock,
@@ -147,7 +151,9 @@ impl ClientMetrics {
             extension(&mut metrics, &self.labels, now);
         }
         for (group, scope, rows) in role.tables() {
-            sensors.client().record(SensorId::MetricCount, (metrics.iter().len() + rows.len()) as f64);
+            sensors
+                .client()
+                .record(SensorId::MetricCount, (metrics.iter().len() + rows.len()) as f64);
             sensors.for_each(scope, &self.labels, |labels, set| {
                 metrics.extend(rows.iter().map(|&MetricRow { name, sensor, stat, help }| Metric {
                     group,
@@ -213,8 +219,13 @@ impl Sensors {
         set.writer(&self.clock)
     }
 
-    /// Records lag and lead. Does not add the partition, because it may have been revoked meanwhile.
-    pub(crate) fn record_position(&mut self, partition: &TopicPartition, [start, position, end]: [i64; 3]) {
+    /// Records lag and lead. Does not add the partition, because it may have been revoked
+    /// meanwhile.
+    pub(crate) fn record_position(
+        &mut self,
+        partition: &TopicPartition,
+        [start, position, end]: [i64; 3],
+    ) {
         let Some(set) = self.partitions.get_mut(partition).map(Arc::make_mut) else { return };
         set.unread_until.take_if(|until| position >= *until);
         for set in [set, &mut self.client] {
@@ -263,7 +274,8 @@ impl Sensors {
         self.nodes.retain(|_, set| clock.now < set.used_at + IDLE_TIMEOUT);
         self.topics.retain(|_, set| clock.now < set.used_at + IDLE_TIMEOUT);
         if !self.keeps_idle_partitions {
-            self.partitions.retain(|_, set| set.used_at >= clock.oldest || set.unread_until.is_some());
+            self.partitions
+                .retain(|_, set| set.used_at >= clock.oldest || set.unread_until.is_some());
         }
     }
 

@@ -1,6 +1,7 @@
 //! The metrics of a client. They are recorded for each batch, request and poll, never for a record.
 //!
-//! Start with [`ClientMetrics`]. The driver records values in its sensors, and a snapshot reads them under the names in `catalog.rs`.
+//! Start with [`ClientMetrics`]. The driver records values in its sensors, and a snapshot reads
+//! them under the names in `catalog.rs`.
 //!
 //! Kafka: `Metrics`, `Sensor`.
 

@@ -90,7 +90,8 @@ impl SampleClock {
         true
     }
 
-    /// The length of the recent samples. The minimum keeps the first values from giving a huge rate.
+    /// The length of the recent samples. The minimum keeps the first values from giving a huge
+    /// rate.
     fn seconds(&self) -> f64 {
         (self.now - self.oldest).max(self.window.min(Duration::from_secs(1))).as_secs_f64()
     }
@@ -159,14 +160,16 @@ impl Sensor {
     }
 }
 
-/// The sensors of a client, or of one of its brokers, topics or partitions. A sensor takes memory from its first value on.
+/// The sensors of a client, or of one of its brokers, topics or partitions. A sensor takes memory
+/// from its first value on.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SensorSet {
     /// Sorted.
     ids: Vec<SensorId>,
     sensors: Vec<Sensor>,
     pub(super) used_at: Instant,
-    /// For a partition's sensor: the end offset, which is kept until the application has read that far.
+    /// For a partition's sensor: the end offset, which is kept until the application has read that
+    /// far.
     pub(super) unread_until: Option<i64>,
 }
 

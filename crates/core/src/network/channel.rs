@@ -1,4 +1,5 @@
-//! An open connection with its requests in flight and the result of its handshake (Kafka: `KafkaChannel`, `InFlightRequests`).
+//! An open connection with its requests in flight and the result of its handshake (Kafka:
+//! `KafkaChannel`, `InFlightRequests`).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use super::{ConnectionId, RequestToken};
 use crate::engine::Command;
 use crate::time::Instant;
 
-/// From this version of ApiVersions on, a broker refuses a connection that is meant for another one (KIP-1242).
+/// From this version of ApiVersions on, a broker refuses a connection that is meant for another one
+/// (KIP-1242).
 const FIRST_VERSION_WITH_NODE_ID: i16 = 5;
 
 /// An open connection.
@@ -21,7 +23,8 @@ pub(super) struct Channel {
     pub(super) in_flight: InFlightRequests,
     /// From this time on the connection takes no requests until it has logged in again.
     pub(super) renew_at: Instant,
-    /// Whether the connection may lead to the wrong broker. If so, it takes no more requests, and is closed after their responses.
+    /// Whether the connection may lead to the wrong broker. If so, it takes no more requests, and
+    /// is closed after their responses.
     pub(super) may_be_misrouted: bool,
     /// When the first bytes of the next response have arrived.
     pub(super) receiving_since: Option<Instant>,
@@ -42,13 +45,14 @@ impl Channel {
         }
     }
 
-    /// Marks the connection for its replacement, unless the broker has confirmed its id. With acks=0 it is kept, because replacing it could
-    /// reorder records (behaviour unhealthy_62).
+    /// Marks the connection for its replacement, unless the broker has confirmed its id. With
+    /// acks=0 it is kept, because replacing it could reorder records (behaviour unhealthy_62).
     pub(super) fn mark_as_misrouted(&mut self, is_id_checked: bool) {
         let is_confirmed =
             is_id_checked && self.handshake.versions().asked_in() >= FIRST_VERSION_WITH_NODE_ID;
-        self.may_be_misrouted =
-            self.handshake.is_done() && !is_confirmed && self.in_flight.unconfirmed_writes.is_none();
+        self.may_be_misrouted = self.handshake.is_done()
+            && !is_confirmed
+            && self.in_flight.unconfirmed_writes.is_none();
     }
 
     /// Adds a request to those in flight. Returns the command that writes it to the socket.
@@ -74,7 +78,8 @@ pub(super) struct InFlightRequest {
     pub(super) timeout: Duration,
     /// How long the broker may intentionally delay the response (such as fetch.max.wait.ms).
     pub(super) may_wait: Duration,
-    /// Whether the broker sends a response. [`InFlightRequests`] explains when a request without one (acks=0) is complete.
+    /// Whether the broker sends a response. [`InFlightRequests`] explains when a request without
+    /// one (acks=0) is complete.
     pub(super) expects_response: bool,
     /// Whether the broker may receive the request twice without harm.
     pub(super) may_repeat: bool,
@@ -108,19 +113,23 @@ pub(super) enum Purpose {
 
 /// The requests in flight, at most max.in.flight.requests.per.connection.
 ///
-/// Responses arrive in the order of the requests that expect one. Write notifications arrive in the order of the other requests.
+/// Responses arrive in the order of the requests that expect one. Write notifications arrive in the
+/// order of the other requests.
 ///
-/// A produce request with acks=0 is complete when it is written and all earlier requests have ended (behaviour unhealthy_71). Suppose that
-/// a metadata request and then 200 kB of batches wait in the socket of a slow link. If those batches counted as delivered, `flush` would
-/// return, and the program could exit. The kernel goes on sending, but answers the metadata response with a reset, which destroys the
-/// batches. A request behind the batches does no such harm, because the broker has read them before it responds.
+/// A produce request with acks=0 is complete when it is written and all earlier requests have ended
+/// (behaviour unhealthy_71). Suppose that a metadata request and then 200 kB of batches wait in the
+/// socket of a slow link. If those batches counted as delivered, `flush` would return, and the
+/// program could exit. The kernel goes on sending, but answers the metadata response with a reset,
+/// which destroys the batches. A request behind the batches does no such harm, because the broker
+/// has read them before it responds.
 #[derive(Debug, Default)]
 pub(super) struct InFlightRequests {
     queue: VecDeque<InFlightRequest>,
-    /// How many of the acks=0 requests in `queue` the socket has taken. They are the oldest of those requests.
+    /// How many of the acks=0 requests in `queue` the socket has taken. They are the oldest of
+    /// those requests.
     written_count: usize,
-    /// The correlation ids of the first and the last acks=0 request on this connection. Even when such a request is complete, it may not
-    /// have reached the broker yet.
+    /// The correlation ids of the first and the last acks=0 request on this connection. Even when
+    /// such a request is complete, it may not have reached the broker yet.
     unconfirmed_writes: Option<(i32, i32)>,
     /// The correlation id of the last response that was [discarded](Self::discard_if_unexpected).
     last_discarded: Option<i32>,
@@ -159,8 +168,9 @@ impl InFlightRequests {
 
     /// Returns whether a response answers an acks=0 request, so that it must be discarded.
     ///
-    /// Kafka sends no such response, but Azure Event Hubs does. Remembering each of those requests would need unlimited memory with Kafka,
-    /// so any id counts that lies between the last discarded response and the last acks=0 request, unless a request waits for it.
+    /// Kafka sends no such response, but Azure Event Hubs does. Remembering each of those requests
+    /// would need unlimited memory with Kafka, so any id counts that lies between the last
+    /// discarded response and the last acks=0 request, unless a request waits for it.
     pub(super) fn discard_if_unexpected(&mut self, correlation_id: i32) -> bool {
         let Some((first, last)) = &mut self.unconfirmed_writes else { return false };
         // The ids start again at 0 after `i32::MAX`.
@@ -169,7 +179,8 @@ impl InFlightRequests {
             .queue
             .iter()
             .any(|request| request.expects_response && request.correlation_id == correlation_id);
-        let is_discarded = correlation_id >= 0 && !is_awaited && distance(correlation_id) <= distance(*last);
+        let is_discarded =
+            correlation_id >= 0 && !is_awaited && distance(correlation_id) <= distance(*last);
         if is_discarded {
             (*first, self.last_discarded) = (correlation_id, Some(correlation_id));
         }
@@ -200,7 +211,8 @@ impl InFlightRequests {
         self.queue.iter()
     }
 
-    /// The largest size in flight that the `SizeController` has chosen: that of a produce request, or of the response to a fetch.
+    /// The largest size in flight that the `SizeController` has chosen: that of a produce request,
+    /// or of the response to a fetch.
     pub(super) fn largest_controlled_size(&self) -> Option<usize> {
         let size = |request: &InFlightRequest| {
             if request.measures_link() { Some(request.bytes) } else { request.fetch_bytes }
@@ -208,17 +220,19 @@ impl InFlightRequests {
         self.queue.iter().filter_map(size).max()
     }
 
-    /// Whether all requests may be sent again on another connection. Never with acks=0: later records would overtake those that are
-    /// still on their way (behaviour unhealthy_62).
+    /// Whether all requests may be sent again on another connection. Never with acks=0: later
+    /// records would overtake those that are still on their way (behaviour unhealthy_62).
     pub(super) fn are_repeatable(&self) -> bool {
         self.unconfirmed_writes.is_none() && self.queue.iter().all(|request| request.may_repeat)
     }
 
-    /// Returns the time until which closing the socket could destroy acks=0 requests that the broker has not read yet. If a response
-    /// arrives at the closed socket, TCP resets the connection.
+    /// Returns the time until which closing the socket could destroy acks=0 requests that the
+    /// broker has not read yet. If a response arrives at the closed socket, TCP resets the
+    /// connection.
     ///
-    /// A request in flight ends with its response or its timeout. A broker that has answered earlier acks=0 requests will also answer the
-    /// last one. That request has no timeout any more, so the broker gets until `answer_by`.
+    /// A request in flight ends with its response or its timeout. A broker that has answered
+    /// earlier acks=0 requests will also answer the last one. That request has no timeout any more,
+    /// so the broker gets until `answer_by`.
     pub(super) fn may_lose_writes_until(&self, answer_by: Instant) -> Instant {
         let Some((_, last)) = self.unconfirmed_writes else { return Instant::ORIGIN };
 
@@ -248,7 +262,8 @@ mod tests {
                     ..request(ApiKey::Produce, expects_response)
                 });
             }
-            let discarded = [-1, 4, 0, 1, 3, 2].map(|number| requests.discard_if_unexpected(id(number)));
+            let discarded =
+                [-1, 4, 0, 1, 3, 2].map(|number| requests.discard_if_unexpected(id(number)));
             assert_eq!(discarded, [false, false, true, false, true, false], "{first}");
         }
     }

@@ -22,8 +22,9 @@ pub(super) struct ClusterConnectionStates {
     router: Router,
     /// The request and fetch sizes with which a new broker starts.
     initial_sizes: SizeController,
-    /// The sizes that were learned for brokers that have since been removed. An oversized request can cause a rebootstrap, which removes
-    /// all brokers, and the client must not forget that lesson.
+    /// The sizes that were learned for brokers that have since been removed. An oversized request
+    /// can cause a rebootstrap, which removes all brokers, and the client must not forget that
+    /// lesson.
     former_sizes: BTreeMap<NodeLane, SizeController>,
 }
 
@@ -79,10 +80,12 @@ impl ClusterConnectionStates {
     pub(super) fn add_lane(&mut self, node: NodeLane) {
         if node.lane != Lane::Main
             && !self.nodes.contains_key(&node)
-            && let Some(main) = self.nodes.get(&node.id.into()).filter(|main| !main.broker.is_retiring)
+            && let Some(main) =
+                self.nodes.get(&node.id.into()).filter(|main| !main.broker.is_retiring)
         {
             let sizes = self.former_sizes.remove(&node).unwrap_or(self.initial_sizes);
-            let mut connection = NodeConnection::new(Arc::clone(&main.broker.node), &self.router, sizes);
+            let mut connection =
+                NodeConnection::new(Arc::clone(&main.broker.node), &self.router, sizes);
             connection.broker.identity.clone_from(&main.broker.identity);
             self.nodes.insert(node, connection);
         }
@@ -90,7 +93,8 @@ impl ClusterConnectionStates {
 
     /// All connections to a node.
     pub(super) fn lanes(&self, id: NodeId) -> impl Iterator<Item = (NodeLane, &NodeConnection)> {
-        let lanes = self.nodes.range(NodeLane::from(id)..).take_while(move |(node, _)| node.id == id);
+        let lanes =
+            self.nodes.range(NodeLane::from(id)..).take_while(move |(node, _)| node.id == id);
         lanes.map(|(node, connection)| (*node, connection))
     }
 
@@ -133,16 +137,21 @@ impl ClusterConnectionStates {
     }
 
     /// Returns the node of a socket with its connection. `None` if the socket was closed.
-    pub(super) fn of_socket(&mut self, connection: ConnectionId) -> Option<(NodeLane, &mut NodeConnection)> {
+    pub(super) fn of_socket(
+        &mut self,
+        connection: ConnectionId,
+    ) -> Option<(NodeLane, &mut NodeConnection)> {
         let node = self.node_of(connection)?;
         Some((node, self.expected_mut(node)?))
     }
 
-    /// Panics if a node's sockets or requests do not match its state, or if a socket has no owner that would close it.
+    /// Panics if a node's sockets or requests do not match its state, or if a socket has no owner
+    /// that would close it.
     pub(super) fn check_invariants(&self) {
         let mut sockets = BTreeMap::new();
         for (node, connection) in self.iter() {
-            let (state, channel, race) = (&connection.state, &connection.channel, &connection.addresses.race);
+            let (state, channel, race) =
+                (&connection.state, &connection.channel, &connection.addresses.race);
             let (is_ready, is_connecting) =
                 (*state == ConnectionState::Ready, *state == ConnectionState::Connecting);
             let is_in_setup = is_connecting || *state == ConnectionState::CheckingApiVersions;

@@ -1,7 +1,8 @@
 //! [`ConnectRace`]: parallel connection attempts to all addresses of a host (RFC 8305).
 //!
-//! Kafka's clients try one address after the other, each for up to socket.connection.setup.timeout.ms, which grows to 30 s. Here the next
-//! address starts while the earlier attempts continue. If no address responds, one of them is tried again every second.
+//! Kafka's clients try one address after the other, each for up to
+//! socket.connection.setup.timeout.ms, which grows to 30 s. Here the next address starts while the
+//! earlier attempts continue. If no address responds, one of them is tried again every second.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -17,8 +18,8 @@ pub(super) const ADDRESSES_MAX: usize = 64;
 /// If an address does not respond within this time, the next one is tried in parallel (RFC 8305).
 const ADDRESS_STAGGER: Duration = Duration::from_millis(250);
 
-/// If no address responds, one of them is tried again at this interval. TCP itself repeats lost packets at growing intervals, and would
-/// notice late that a host is back.
+/// If no address responds, one of them is tried again at this interval. TCP itself repeats lost
+/// packets at growing intervals, and would notice late that a host is back.
 const ANEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The connection attempts to one host.
@@ -41,7 +42,9 @@ impl ConnectRace {
     pub(super) fn resolved(&mut self, addresses: Vec<SocketAddr>, last: Option<SocketAddr>) {
         self.tried.clear();
         self.untried = addresses.into_iter().take(ADDRESSES_MAX).collect();
-        if let Some(at) = last.and_then(|last| self.untried.iter().position(|address| *address == last)) {
+        if let Some(at) =
+            last.and_then(|last| self.untried.iter().position(|address| *address == last))
+        {
             let last = self.untried.remove(at);
             self.untried.extend(last);
         }
@@ -49,7 +52,9 @@ impl ConnectRace {
 
     /// Takes the addresses of a lookup during the race. Returns whether one of them is new.
     pub(super) fn update(&mut self, addresses: &[SocketAddr]) -> bool {
-        let is_new = |address: &&SocketAddr| !self.tried.contains(address) && !self.untried.contains(address);
+        let is_new = |address: &&SocketAddr| {
+            !self.tried.contains(address) && !self.untried.contains(address)
+        };
         let room = ADDRESSES_MAX.saturating_sub(self.attempts.len());
         let new: Vec<SocketAddr> = addresses.iter().filter(is_new).take(room).copied().collect();
         if new.is_empty() {
@@ -76,7 +81,8 @@ impl ConnectRace {
         self.attempts.iter().map(|(connection, _)| *connection)
     }
 
-    /// When to call [`next`](Self::next), or [`next_retry`](Self::next_retry) if all addresses were tried.
+    /// When to call [`next`](Self::next), or [`next_retry`](Self::next_retry) if all addresses were
+    /// tried.
     pub(super) fn next_at(&self) -> Instant {
         self.next_at.unwrap_or(Instant::FAR_FUTURE)
     }
@@ -85,12 +91,17 @@ impl ConnectRace {
     pub(super) fn next(&mut self, now: Instant) -> Option<SocketAddr> {
         let address = self.untried.pop_front()?;
         self.tried.push_back(address);
-        self.next_at = Some(now + if self.untried.is_empty() { ANEW_INTERVAL } else { ADDRESS_STAGGER });
+        self.next_at =
+            Some(now + if self.untried.is_empty() { ANEW_INTERVAL } else { ADDRESS_STAGGER });
         Some(address)
     }
 
-    /// Takes the next address to try again, and the socket of the previous such attempt, which the caller closes.
-    pub(super) fn next_retry(&mut self, now: Instant) -> Option<(SocketAddr, Option<ConnectionId>)> {
+    /// Takes the next address to try again, and the socket of the previous such attempt, which the
+    /// caller closes.
+    pub(super) fn next_retry(
+        &mut self,
+        now: Instant,
+    ) -> Option<(SocketAddr, Option<ConnectionId>)> {
         let before = self.retry_connection.take();
         self.attempts.retain(|(connection, _)| Some(*connection) != before);
         let address = self.tried.pop_front()?;
@@ -110,7 +121,8 @@ impl ConnectRace {
         self.retry_connection = Some(connection);
     }
 
-    /// Ends the race, because a socket is connected. Returns its address and the other sockets, which the caller closes.
+    /// Ends the race, because a socket is connected. Returns its address and the other sockets,
+    /// which the caller closes.
     pub(super) fn won(&mut self, winner: ConnectionId) -> (Option<SocketAddr>, Vec<ConnectionId>) {
         let address = self.attempts.iter().find(|(connection, _)| *connection == winner);
         let address = address.map(|(_, address)| *address);
@@ -119,7 +131,8 @@ impl ConnectRace {
         (address, self.end())
     }
 
-    /// Handles a failed attempt. Returns whether to wait for the other attempts before trying the next address.
+    /// Handles a failed attempt. Returns whether to wait for the other attempts before trying the
+    /// next address.
     pub(super) fn lost(&mut self, loser: ConnectionId) -> bool {
         let was_last = self.attempts.last().is_some_and(|(connection, _)| *connection == loser);
         self.attempts.retain(|(connection, _)| *connection != loser);
@@ -133,7 +146,8 @@ impl ConnectRace {
         self.attempts.pop().map(|(connection, _)| connection)
     }
 
-    /// Ends the race. The caller closes the returned sockets. Addresses that were not tried remain for the next race.
+    /// Ends the race. The caller closes the returned sockets. Addresses that were not tried remain
+    /// for the next race.
     pub(super) fn end(&mut self) -> Vec<ConnectionId> {
         (self.next_at, self.retry_connection) = (None, None);
         self.attempts.drain(..).map(|(connection, _)| connection).collect()
@@ -148,15 +162,18 @@ pub(crate) struct OtherCluster<'a> {
     pub(crate) is_at_all_addresses: bool,
 }
 
-/// The addresses from the last DNS lookup, each with the other cluster that it has reported (behaviour metadata_61).
+/// The addresses from the last DNS lookup, each with the other cluster that it has reported
+/// (behaviour metadata_61).
 #[derive(Debug, Default)]
 pub(super) struct OtherClusters(Vec<(SocketAddr, Option<Arc<str>>)>);
 
 impl OtherClusters {
-    /// Takes the addresses of a new lookup. Moves those of other clusters to the end, so that each address gets its turn.
+    /// Takes the addresses of a new lookup. Moves those of other clusters to the end, so that each
+    /// address gets its turn.
     pub(super) fn resolved(&mut self, addresses: &mut [SocketAddr]) {
         addresses.sort_by_key(|address| self.id_at(*address).is_some());
-        self.0 = addresses.iter().map(|address| (*address, self.id_at(*address).cloned())).collect();
+        self.0 =
+            addresses.iter().map(|address| (*address, self.id_at(*address).cloned())).collect();
     }
 
     pub(super) fn note(&mut self, address: SocketAddr, id: &Arc<str>) {
@@ -173,7 +190,10 @@ impl OtherClusters {
         let (first, id) = self.0.iter().find_map(|(address, id)| Some((address, id.as_ref()?)))?;
         // Brokers often listen on only one family: `localhost` refuses on ::1.
         let mut family = self.0.iter().filter(|(address, _)| address.is_ipv4() == first.is_ipv4());
-        Some(OtherCluster { id, is_at_all_addresses: family.all(|(_, other)| other.as_ref() == Some(id)) })
+        Some(OtherCluster {
+            id,
+            is_at_all_addresses: family.all(|(_, other)| other.as_ref() == Some(id)),
+        })
     }
 
     fn id_at(&self, address: SocketAddr) -> Option<&Arc<str>> {

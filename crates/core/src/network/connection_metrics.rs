@@ -40,7 +40,9 @@ impl WatchedConnection {
     }
 
     fn set_in_flight(&mut self, sensors: &mut Sensors, in_flight: u32) {
-        sensors.client().record(SensorId::RequestsInFlight, f64::from(in_flight) - f64::from(self.in_flight));
+        sensors
+            .client()
+            .record(SensorId::RequestsInFlight, f64::from(in_flight) - f64::from(self.in_flight));
         self.in_flight = in_flight;
     }
 }
@@ -53,12 +55,20 @@ impl ConnectionMetrics {
     pub(super) fn note_command(&mut self, command: &Command, client_id: &str) {
         match command {
             &Command::Connect { connection, node, address, .. } => {
-                let span = tracing::info_span!(parent: None, "connection", client_id, node, %address);
-                let watched =
-                    WatchedConnection { node, span, is_open: false, in_flight: 0, renewing_since: None };
+                let span =
+                    tracing::info_span!(parent: None, "connection", client_id, node, %address);
+                let watched = WatchedConnection {
+                    node,
+                    span,
+                    is_open: false,
+                    in_flight: 0,
+                    renewing_since: None,
+                };
                 self.connections.insert(connection, watched);
             }
-            Command::Transmit { connection, frame, .. } => self.note_request(*connection, frame.len(), 1),
+            Command::Transmit { connection, frame, .. } => {
+                self.note_request(*connection, frame.len(), 1)
+            }
             // Not counted as in flight, because some tokens have no reply.
             Command::Sasl { connection, command: SaslCommand::Transmit(parts) } => {
                 self.note_request(*connection, parts.iter().map(|part| part.0.len()).sum(), 0);
@@ -67,7 +77,8 @@ impl ConnectionMetrics {
                 if let Some(mut watched) =
                     self.connections.remove(connection).filter(|watched| watched.is_open)
                 {
-                    self.client.observe(watched.node, Traffic::InFlight(-i64::from(watched.in_flight)));
+                    self.client
+                        .observe(watched.node, Traffic::InFlight(-i64::from(watched.in_flight)));
                     self.client.observe(watched.node, Traffic::Disconnected);
                     let mut sensors = self.client.lock();
                     watched.set_in_flight(&mut sensors, 0);
@@ -105,7 +116,10 @@ impl ConnectionMetrics {
         self.client.observe(watched.node, traffic);
         let mut sensors = self.client.at(now);
         if !std::mem::replace(&mut watched.is_open, true) {
-            sensors.client().record(SensorId::ConnectionsOpened, 1.0).record(SensorId::OpenConnections, 1.0);
+            sensors
+                .client()
+                .record(SensorId::ConnectionsOpened, 1.0)
+                .record(SensorId::OpenConnections, 1.0);
         }
         if let Event::Received { frame, .. } = event {
             watched.count_frame(&mut sensors, SensorId::Responses, LENGTH_BYTES + frame.len());
@@ -133,7 +147,8 @@ impl ConnectionMetrics {
     }
 
     pub(super) fn note_failure(&self, node: NodeId, api: ApiKey, is_timeout: bool) {
-        self.client.observe(node, if is_timeout { Traffic::TimedOut(api) } else { Traffic::Lost(api) });
+        self.client
+            .observe(node, if is_timeout { Traffic::TimedOut(api) } else { Traffic::Lost(api) });
     }
 
     pub(super) fn note_renewal(&mut self, connection: ConnectionId, now: Instant) {
@@ -158,7 +173,8 @@ impl ConnectionMetrics {
 
     pub(super) fn note_failed_login(&self, connection: ConnectionId, now: Instant) {
         let renewal = self.connections.get(&connection).and_then(|watched| watched.renewing_since);
-        let id = if renewal.is_some() { SensorId::FailedLoginRenewals } else { SensorId::FailedLogins };
+        let id =
+            if renewal.is_some() { SensorId::FailedLoginRenewals } else { SensorId::FailedLogins };
         self.client.at(now).client().record(id, 1.0);
     }
 

@@ -18,10 +18,14 @@ pub(super) struct Backoffs {
 
 impl Backoffs {
     pub(super) fn new(config: &ClientConfig) -> Self {
-        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, the failed attempts would also form a busy loop.
+        // A timeout of 0 would never grow, so no attempt could succeed. Without a backoff, the
+        // failed attempts would also form a busy loop.
         let setup_base = config.connection_setup_timeout.max(Duration::from_millis(1));
         Self {
-            reconnect: ExponentialBackoff::new(config.reconnect_backoff, config.reconnect_backoff_max),
+            reconnect: ExponentialBackoff::new(
+                config.reconnect_backoff,
+                config.reconnect_backoff_max,
+            ),
             setup: ExponentialBackoff::new(setup_base, config.connection_setup_timeout_max),
             setup_base,
         }
@@ -42,7 +46,8 @@ pub(super) struct ConnectionSetup {
     pub(super) deadline: Option<Instant>,
     /// The end of this connection's own reconnect backoff.
     reconnect_at: Instant,
-    /// After a failed login: the end of the backoff that all such connections share. See `LoginOutage`.
+    /// After a failed login: the end of the backoff that all such connections share. See
+    /// `LoginOutage`.
     pub(super) login_retry_at: Instant,
     /// How long the open connection has needed until it was ready.
     pub(super) duration: Duration,
@@ -84,7 +89,8 @@ impl ConnectionSetup {
         (self.failed_attempts, self.deadline) = (0, None);
     }
 
-    /// Handles the end of a connection or attempt. Starts the backoff, unless the client no longer wants the connection.
+    /// Handles the end of a connection or attempt. Starts the backoff, unless the client no longer
+    /// wants the connection.
     pub(super) fn note_end(
         &mut self,
         is_wanted: bool,

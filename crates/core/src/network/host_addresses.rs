@@ -22,7 +22,8 @@ pub(super) struct HostAddresses {
     pub(super) is_resolving: bool,
     /// When the name may be looked up again while the host is silent.
     next_lookup_at: Instant,
-    /// The earliest time at which the client may again close an open connection because the name has another address.
+    /// The earliest time at which the client may again close an open connection because the name
+    /// has another address.
     pub(super) may_follow_name_at: Instant,
 }
 
@@ -34,7 +35,11 @@ impl HostAddresses {
 
     /// Returns when the name of a silent host may be looked up again.
     pub(super) fn next_lookup_at(&self) -> Instant {
-        if self.is_resolving { Instant::FAR_FUTURE } else { self.next_lookup_at.max(self.may_follow_name_at) }
+        if self.is_resolving {
+            Instant::FAR_FUTURE
+        } else {
+            self.next_lookup_at.max(self.may_follow_name_at)
+        }
     }
 
     /// Takes the addresses for the next attempt to connect.
@@ -44,7 +49,8 @@ impl HostAddresses {
         self.race.resolved(addresses, self.lost.take());
     }
 
-    /// Handles the end of an established connection. If it has failed, the next attempt prefers another address.
+    /// Handles the end of an established connection. If it has failed, the next attempt prefers
+    /// another address.
     pub(super) fn note_end(&mut self, has_failed: bool) {
         self.lost = self.connected.filter(|_| has_failed);
     }

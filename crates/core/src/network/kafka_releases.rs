@@ -1,7 +1,9 @@
-//! Tells which release of Apache Kafka a request needs, for the error of a broker that does not support it.
+//! Tells which release of Apache Kafka a request needs, for the error of a broker that does not
+//! support it.
 //!
-//! `kafka_releases.tsv` has each release that has raised the highest stable version of an API, according to `ApiKeys.latestVersion` in
-//! Java's client. It begins with Kafka 2.1, the oldest broker that this client can use.
+//! `kafka_releases.tsv` has each release that has raised the highest stable version of an API,
+//! according to `ApiKeys.latestVersion` in Java's client. It begins with Kafka 2.1, the oldest
+//! broker that this client can use.
 
 use milena_protocol::{ApiKey, VersionRange};
 
@@ -17,7 +19,8 @@ fn first_release(api: ApiKey, version: i16) -> Option<&'static str> {
     })
 }
 
-/// Explains why a broker and this client have no version of an API in common. `broker` is empty if it lacks the whole API.
+/// Explains why a broker and this client have no version of an API in common. `broker` is empty if
+/// it lacks the whole API.
 pub(super) fn explain_mismatch(
     api: ApiKey,
     address: &str,
@@ -32,9 +35,12 @@ pub(super) fn explain_mismatch(
         ),
     };
     let release = match api {
-        // All brokers have these two APIs. A KRaft controller does not, and its port is often next to the broker's.
+        // All brokers have these two APIs. A KRaft controller does not, and its port is often next
+        // to the broker's.
         ApiKey::Metadata | ApiKey::FindCoordinator if broker.is_empty() => {
-            return format!("{problem}; this is probably the port of a controller: use a broker's port");
+            return format!(
+                "{problem}; this is probably the port of a controller: use a broker's port"
+            );
         }
         _ if !broker.is_empty() && broker.min > client.max => {
             return format!("{problem} any longer{versions}: use a newer version of Milena");
@@ -48,7 +54,10 @@ pub(super) fn explain_mismatch(
     };
     let needs_kraft = matches!(
         api,
-        ApiKey::DescribeQuorum | ApiKey::UnregisterBroker | ApiKey::AddRaftVoter | ApiKey::RemoveRaftVoter
+        ApiKey::DescribeQuorum
+            | ApiKey::UnregisterBroker
+            | ApiKey::AddRaftVoter
+            | ApiKey::RemoveRaftVoter
     );
     let condition = match api {
         ApiKey::GetTelemetrySubscriptions | ApiKey::PushTelemetry => {
@@ -58,7 +67,9 @@ pub(super) fn explain_mismatch(
         _ => "",
     };
     match release {
-        Some(release) => format!("{problem}, which needs Kafka {release} or later{condition}{versions}"),
+        Some(release) => {
+            format!("{problem}, which needs Kafka {release} or later{condition}{versions}")
+        }
         None => format!("{problem}{versions}"),
     }
 }
@@ -71,7 +82,10 @@ mod tests {
     fn connections_64_each_stable_version_of_each_api_has_a_release() {
         for &api in ApiKey::ALL {
             let versions = api.stable_versions();
-            assert!(versions.is_empty() || first_release(api, versions.max).is_some(), "{api:?} {versions}");
+            assert!(
+                versions.is_empty() || first_release(api, versions.max).is_some(),
+                "{api:?} {versions}"
+            );
         }
     }
 
@@ -79,7 +93,12 @@ mod tests {
     fn connections_64_unsupported_request_names_the_release_that_it_needs() {
         let (none, range) = (VersionRange::EMPTY, VersionRange::new);
         for (api, broker, client, expected) in [
-            (ApiKey::ListTransactions, none, range(0, 2), "ListTransactions, which needs Kafka 3.0 or later"),
+            (
+                ApiKey::ListTransactions,
+                none,
+                range(0, 2),
+                "ListTransactions, which needs Kafka 3.0 or later",
+            ),
             (
                 ApiKey::ListOffsets,
                 range(0, 6),

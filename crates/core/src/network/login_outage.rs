@@ -1,15 +1,19 @@
 //! [`LoginOutage`]: what a failed login means for a client that has logged in before.
 //!
-//! A client that has never logged in probably has a wrong password, so its callers get the error at once. After one successful login, the
-//! settings are known to be right, and a failure usually passes: the identity provider is being deployed, or a new password has reached the
-//! brokers a little before the client. So these rules hold (behaviours security_69 and security_70):
+//! A client that has never logged in probably has a wrong password, so its callers get the error at
+//! once. After one successful login, the settings are known to be right, and a failure usually
+//! passes: the identity provider is being deployed, or a new password has reached the brokers a
+//! little before the client. So these rules hold (behaviours security_69 and security_70):
 //!
-//! 1. **The failure is an outage,** like a broker that cannot be reached. Records and calls wait for their own timeouts.
-//! 2. **All connections whose login has failed share one backoff.** When it ends, each of them may try once, and that round of attempts
-//!    counts as one failure. A connection that has not failed is not held back, because one misconfigured broker must not delay the
-//!    failover to another. Any successful login ends the backoff.
-//! 3. **After two minutes without a working connection, a refusal is overdue,** because the password may have been revoked. A consumer's
-//!    `poll` has no timeout, so it then returns the error.
+//! 1. **The failure is an outage,** like a broker that cannot be reached. Records and calls wait
+//!    for their own timeouts.
+//! 2. **All connections whose login has failed share one backoff.** When it ends, each of them may
+//!    try once, and that round of attempts counts as one failure. A connection that has not failed
+//!    is not held back, because one misconfigured broker must not delay the failover to another.
+//!    Any successful login ends the backoff.
+//! 3. **After two minutes without a working connection, a refusal is overdue,** because the
+//!    password may have been revoked. A consumer's `poll` has no timeout, so it then returns the
+//!    error.
 //!
 //! Errors of TLS are not failed logins, and never come here.
 
@@ -53,15 +57,16 @@ impl LoginOutage {
 
     /// Restarts the two minutes, because a connection has worked until now.
     ///
-    /// Suppose that broker 1 has refused the client for an hour, while broker 2 has served it. If broker 2 restarts, the next refusal of
-    /// broker 1 says nothing new about the password.
+    /// Suppose that broker 1 has refused the client for an hour, while broker 2 has served it. If
+    /// broker 2 restarts, the next refusal of broker 1 says nothing new about the password.
     pub(super) fn note_end_of_working_connection(&mut self) {
         self.began_at = None;
     }
 
     /// Notes a failed login, and returns when its connection may try again.
     pub(super) fn note_failure(&mut self, rng: &mut SmallRng, now: Instant) -> Instant {
-        // If no login was even tried for so long, the brokers were unreachable, and that time must not count against the password.
+        // If no login was even tried for so long, the brokers were unreachable, and that time must
+        // not count against the password.
         if self.began_at.is_none() || now > self.retry_at + OVERDUE_AFTER {
             self.began_at = Some(now);
         }

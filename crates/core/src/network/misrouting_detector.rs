@@ -1,14 +1,15 @@
 //! [`MisroutingDetector`]: notices a connection that may lead to a different broker than the metadata says.
 //!
-//! Brokers can exchange their addresses, for example pods that restart together. Before KIP-1242, a client cannot ask a broker for its id.
-//! Kafka's clients keep such a connection, and its partitions stall until it ends.
+//! Brokers can exchange their addresses, for example pods that restart together. Before KIP-1242, a
+//! client cannot ask a broker for its id. Kafka's clients keep such a connection, and its
+//! partitions stall until it ends.
 
 use std::time::Duration;
 
 use crate::time::Instant;
 
-/// The client connects again after this many "not the leader" or "not the coordinator" errors over at least [`DURATION_MIN`]. An ordinary
-/// leader change causes fewer.
+/// The client connects again after this many "not the leader" or "not the coordinator" errors over
+/// at least [`DURATION_MIN`]. An ordinary leader change causes fewer.
 const COUNT_MIN: u32 = 5;
 const DURATION_MIN: Duration = Duration::from_secs(5);
 
@@ -24,7 +25,8 @@ pub(super) struct MisroutingDetector {
 }
 
 impl MisroutingDetector {
-    /// Counts a denial. Those at the same time count once. Returns true if the client should connect again, which ends the series.
+    /// Counts a denial. Those at the same time count once. Returns true if the client should
+    /// connect again, which ends the series.
     pub(super) fn note(&mut self, now: Instant) -> bool {
         let Some((first, last)) = self.times.filter(|(_, last)| now < *last + PAUSE_MAX) else {
             *self = Self { count: 1, times: Some((now, now)) };

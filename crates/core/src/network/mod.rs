@@ -1,7 +1,7 @@
 //! Connections to brokers as state machines: connection states, requests in flight, timeouts.
 //!
-//! [`NetworkClient`] is the entry point. It knows nodes and requests, but no metadata. It has a `NodeConnection` for each broker and
-//! [`Lane`], whose fields list the concerns of this folder.
+//! [`NetworkClient`] is the entry point. It knows nodes and requests, but no metadata. It has a
+//! `NodeConnection` for each broker and [`Lane`], whose fields list the concerns of this folder.
 
 mod channel;
 mod cluster_connection_states;
@@ -34,8 +34,8 @@ pub use node_api_versions::NodeApiVersions;
 pub use node_connection::ConnectionState;
 pub use node_lane::{Lane, NodeLane};
 pub use request::{
-    ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken, Response,
-    SharedRequest, TypedRequest, Versioned,
+    ClientRequest, ClientResponse, OutboundRequest, RequestFailure, RequestOwner, RequestToken,
+    Response, SharedRequest, TypedRequest, Versioned,
 };
 pub use route::{Route, Router};
 pub(crate) use size_controller::{

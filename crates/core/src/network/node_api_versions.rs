@@ -15,17 +15,22 @@ pub struct NodeApiVersions {
 }
 
 impl NodeApiVersions {
-    /// Creates it from pairs of API key and version range. `asked_in` is the version of the ApiVersions request. APIs that this client does
-    /// not know are kept.
+    /// Creates it from pairs of API key and version range. `asked_in` is the version of the
+    /// ApiVersions request. APIs that this client does not know are kept.
     pub fn new(asked_in: i16, ranges: impl IntoIterator<Item = (i16, VersionRange)>) -> Self {
         Self { asked_in, ranges: ranges.into_iter().collect(), ..Self::default() }
     }
 
-    pub(super) fn with_features(self, features_epoch: i64, features: BTreeMap<String, i16>) -> Self {
+    pub(super) fn with_features(
+        self,
+        features_epoch: i64,
+        features: BTreeMap<String, i16>,
+    ) -> Self {
         Self { features_epoch, features, ..self }
     }
 
-    /// Returns the epoch of the finalized features, and the level of the feature `name`. A missing feature has level 0.
+    /// Returns the epoch of the finalized features, and the level of the feature `name`. A missing
+    /// feature has level 0.
     pub(crate) fn finalized_feature(&self, name: &str) -> (i64, i16) {
         (self.features_epoch, self.features.get(name).copied().unwrap_or(0))
     }

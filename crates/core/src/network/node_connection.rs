@@ -21,12 +21,13 @@ use crate::cluster::Node;
 use crate::invariant::bug;
 use crate::time::Instant;
 
-/// Caps the delay in `abandon_at`. If setting up the connection took longer than this, the cause was a slow broker rather than network
-/// latency.
+/// Caps the delay in `abandon_at`. If setting up the connection took longer than this, the cause
+/// was a slow broker rather than network latency.
 const ABANDON_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// The disconnect reason that is reported if a handshake waits too long for the SASL mechanism.
-pub(super) const NO_CREDENTIALS: &str = "the login is still waiting for its token, key or Kerberos ticket";
+pub(super) const NO_CREDENTIALS: &str =
+    "the login is still waiting for its token, key or Kerberos ticket";
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +54,8 @@ pub(super) struct BrokerListing {
     pub(super) identity: Option<BrokerIdentity>,
     /// Whether this is a coordinator that the metadata does not list.
     pub(super) is_unlisted: bool,
-    /// Whether this is a bootstrap address that is no longer needed. It is used until a broker from the metadata is ready.
+    /// Whether this is a bootstrap address that is no longer needed. It is used until a broker from
+    /// the metadata is ready.
     pub(super) is_retiring: bool,
 }
 
@@ -79,7 +81,8 @@ pub(super) struct NodeConnection {
     pub(super) responsiveness: Responsiveness,
     pub(super) outage: Outage,
     pub(super) sizes: SizeController,
-    /// Detects a connection to the wrong broker. Only the main lane's detector is used, and it counts the errors of all lanes.
+    /// Detects a connection to the wrong broker. Only the main lane's detector is used, and it
+    /// counts the errors of all lanes.
     pub(super) misrouting: MisroutingDetector,
     /// Until this time, requests for any broker prefer the other nodes.
     pub(super) deprioritized_until: Instant,
@@ -113,7 +116,8 @@ impl NodeConnection {
         }
     }
 
-    /// Sets the broker that must be at the address. Failures from before a change of the cluster no longer count.
+    /// Sets the broker that must be at the address. Failures from before a change of the cluster no
+    /// longer count.
     pub(super) fn set_identity(&mut self, identity: Option<BrokerIdentity>) {
         if self.broker.identity.is_some() && self.broker.identity != identity {
             self.addresses.other_clusters.clear();
@@ -140,12 +144,15 @@ impl NodeConnection {
 
     /// When to log in again. The requests in flight must end first.
     pub(super) fn renew_at(&self) -> Instant {
-        let idle =
-            self.channel.as_ref().filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
+        let idle = self
+            .channel
+            .as_ref()
+            .filter(|channel| channel.handshake.is_done() && self.in_flight() == 0);
         idle.map_or(Instant::FAR_FUTURE, |channel| channel.renew_at)
     }
 
-    /// When to close a connection that may lead to another broker. The requests in flight must end first.
+    /// When to close a connection that may lead to another broker. The requests in flight must end
+    /// first.
     pub(super) fn replace_at(&self) -> Instant {
         match &self.channel {
             Some(channel) if channel.may_be_misrouted && self.in_flight() == 0 => channel.last_used,
@@ -160,7 +167,8 @@ impl NodeConnection {
 
     /// Whether the handshake waits for the SASL mechanism, and not for the broker.
     pub(super) fn awaits_credentials(&self) -> bool {
-        self.in_flight() == 0 && self.channel.as_ref().is_some_and(|channel| !channel.handshake.is_done())
+        self.in_flight() == 0
+            && self.channel.as_ref().is_some_and(|channel| !channel.handshake.is_done())
     }
 
     /// Whether an attempt has recently failed, or the host does not answer the current one.
@@ -170,7 +178,8 @@ impl NodeConnection {
         is_silent || self.outage.recent_failure.is_some()
     }
 
-    /// The error of a recent attempt that has failed in the authentication, unless the next attempt has started.
+    /// The error of a recent attempt that has failed in the authentication, unless the next attempt
+    /// has started.
     pub(super) fn authentication_failure(&self) -> Option<AuthenticationFailure> {
         match (&self.outage.recent_failure, self.state) {
             (Some(FailedAttempt::AuthenticationFailed(failure)), ConnectionState::Disconnected) => {
@@ -204,13 +213,15 @@ impl NodeConnection {
         self.channel.as_mut().filter(|channel| channel.id == connection)
     }
 
-    /// The reason why the node is unavailable, with its address. `None` if it responds, or no connection is needed.
+    /// The reason why the node is unavailable, with its address. `None` if it responds, or no
+    /// connection is needed.
     pub(super) fn unavailability(&self, now: Instant) -> Option<Arc<str>> {
         let address = &self.broker.address;
         if self.state == ConnectionState::Ready {
             let oldest = self.oldest().filter(|_| self.responsiveness.is_unresponsive())?;
             return Some(
-                format!("{address} has not responded for {:?}", elapsed(oldest.sent_at, now)).into(),
+                format!("{address} has not responded for {:?}", elapsed(oldest.sent_at, now))
+                    .into(),
             );
         }
         if let Some(cause) = self.outage.cause() {
@@ -221,22 +232,29 @@ impl NodeConnection {
             ConnectionState::Connecting if self.addresses.race.is_empty() => {
                 format!("cannot connect to {address}: no answer from DNS for {waited:?}").into()
             }
-            ConnectionState::Connecting => {
-                format!("cannot connect to {address}: no answer to the connection request for {waited:?}")
-                    .into()
+            ConnectionState::Connecting => format!(
+                "cannot connect to {address}: no answer to the connection request for {waited:?}"
+            )
+            .into(),
+            _ if self.awaits_credentials() => {
+                format!("cannot connect to {address}: {NO_CREDENTIALS}").into()
             }
-            _ if self.awaits_credentials() => format!("cannot connect to {address}: {NO_CREDENTIALS}").into(),
-            _ => format!("{address} accepts connections, but has not answered on them for {waited:?}").into(),
+            _ => format!(
+                "{address} accepts connections, but has not answered on them for {waited:?}"
+            )
+            .into(),
         })
     }
 
-    /// Since when the connection could have received a response, but did not. `None` if no response is expected.
+    /// Since when the connection could have received a response, but did not. `None` if no response
+    /// is expected.
     pub(super) fn silent_since(&self) -> Option<Instant> {
         let oldest = self.oldest().filter(|_| self.state == ConnectionState::Ready)?;
         Some(self.responsiveness.silent_since(oldest))
     }
 
-    /// When to look up the host's name again, because its open connection is silent. The host may have a new address.
+    /// When to look up the host's name again, because its open connection is silent. The host may
+    /// have a new address.
     pub(super) fn lookup_at(&self) -> Instant {
         match (&self.channel, self.responsiveness.unresponsive_since) {
             (Some(_), Some(since)) => since.max(self.addresses.next_lookup_at()),
@@ -244,14 +262,16 @@ impl NodeConnection {
         }
     }
 
-    /// The earliest time at which a silent connection may be abandoned. We wait as long as its setup took, because a new connection could
-    /// not deliver a response any sooner, and on a high-latency link the response may still be on its way.
+    /// The earliest time at which a silent connection may be abandoned. We wait as long as its
+    /// setup took, because a new connection could not deliver a response any sooner, and on a
+    /// high-latency link the response may still be on its way.
     pub(super) fn abandon_at(&self) -> Instant {
         self.silent_since()
             .map_or(Instant::ORIGIN, |since| since + self.setup.duration.min(ABANDON_DELAY_MAX))
     }
 
-    /// When the node counts as unresponsive if it stays silent. `None` if no response is expected, or the node is already unresponsive.
+    /// When the node counts as unresponsive if it stays silent. `None` if no response is expected,
+    /// or the node is already unresponsive.
     pub(super) fn unresponsive_at(&self, floor: Duration) -> Option<Instant> {
         if self.responsiveness.is_unresponsive() {
             return None;
@@ -262,7 +282,10 @@ impl NodeConnection {
                 Some(self.setup.started_at + floor)
             }
             ConnectionState::Ready => {
-                let bound = self.responsiveness.silence_bound(floor).max(self.sizes.expected_transfer_time());
+                let bound = self
+                    .responsiveness
+                    .silence_bound(floor)
+                    .max(self.sizes.expected_transfer_time());
                 Some(self.silent_since()? + bound)
             }
         }
@@ -271,7 +294,8 @@ impl NodeConnection {
 
 /// The events in the life of a connection, in their order.
 impl NodeConnection {
-    /// Starts an attempt to connect. Returns the next address, or `None` if the host's name must be looked up first.
+    /// Starts an attempt to connect. Returns the next address, or `None` if the host's name must be
+    /// looked up first.
     pub(super) fn begin_attempt(
         &mut self,
         backoffs: &Backoffs,
@@ -287,7 +311,8 @@ impl NodeConnection {
         self.addresses.race.next(now)
     }
 
-    /// Uses a connected socket as the connection, and prepares its handshake. Returns the other sockets, which the caller closes.
+    /// Uses a connected socket as the connection, and prepares its handshake. Returns the other
+    /// sockets, which the caller closes.
     pub(super) fn open_channel(
         &mut self,
         socket: ConnectionId,
@@ -309,7 +334,9 @@ impl NodeConnection {
 
     /// Handles a completed handshake, or a repeated login.
     pub(super) fn note_ready(&mut self, now: Instant) {
-        let Some(channel) = &mut self.channel else { return bug!("a handshake has ended without a socket") };
+        let Some(channel) = &mut self.channel else {
+            return bug!("a handshake has ended without a socket");
+        };
         // A repeated login must not keep an idle connection open.
         if self.state != ConnectionState::Ready {
             channel.last_used = now;
@@ -321,21 +348,29 @@ impl NodeConnection {
         self.addresses.other_clusters.clear();
         self.responsiveness.throttle_until(now + channel.handshake.throttle());
         let known = VersionRange::new(0, handshake::newest_version());
-        self.next_handshake.first_version = channel.handshake.versions().latest(ApiKey::ApiVersions, known);
+        self.next_handshake.first_version =
+            channel.handshake.versions().latest(ApiKey::ApiVersions, known);
     }
 
     /// Handles a response.
-    pub(super) fn note_response(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
+    pub(super) fn note_response(
+        &mut self,
+        request: &InFlightRequest,
+        floor: Option<Duration>,
+        now: Instant,
+    ) {
         self.sizes.on_round_trip(now - request.sent_at);
         if request.measures_link() {
-            let started_at = (request.sent_at + self.sizes.round_trip()).max(self.responsiveness.answered_at);
+            let started_at =
+                (request.sent_at + self.sizes.round_trip()).max(self.responsiveness.answered_at);
             self.sizes.on_produce_response(request.bytes, now - started_at);
             self.responsiveness.note_progress(now);
         }
         self.responsiveness.note_response(request, floor, now);
     }
 
-    /// Handles a throttle time. The broker does not read the requests in flight before its end (behaviour unhealthy_61).
+    /// Handles a throttle time. The broker does not read the requests in flight before its end
+    /// (behaviour unhealthy_61).
     pub(super) fn throttle(&mut self, time: Duration, now: Instant) {
         self.responsiveness.throttle_until(now + time);
         self.sizes.on_throttle(time);
@@ -344,19 +379,22 @@ impl NodeConnection {
         }
     }
 
-    /// Handles a connection that was closed by the broker. If that happened instead of an ApiVersions response, returns an explanation. The
-    /// next handshake then starts with version 0, because some brokers and proxies close the connection if they do not know the version.
+    /// Handles a connection that was closed by the broker. If that happened instead of an
+    /// ApiVersions response, returns an explanation. The next handshake then starts with version 0,
+    /// because some brokers and proxies close the connection if they do not know the version.
     pub(super) fn note_hang_up(&mut self, reason: &str, has_tls: bool) -> Option<String> {
         if self.oldest()?.api == ApiKey::SaslAuthenticate {
             return Some(format!(
-                "no response to the login ({reason}): some brokers refuse wrong credentials this way"
+                "no response to the login ({reason}): some brokers refuse wrong credentials this \
+                 way"
             ));
         }
         let asked = self.oldest().filter(|oldest| oldest.api == ApiKey::ApiVersions)?.version;
         self.next_handshake.first_version = if asked > 0 { Some(0) } else { None };
         let tls = if has_tls { "with" } else { "without" };
         Some(format!(
-            "no response to ApiVersions ({reason}): is this the listener of a Kafka broker {tls} TLS?"
+            "no response to ApiVersions ({reason}): is this the listener of a Kafka broker {tls} \
+             TLS?"
         ))
     }
 
@@ -373,7 +411,8 @@ impl NodeConnection {
         }
         self.state = ConnectionState::Disconnected;
         self.setup.note_end(is_wanted, backoffs, rng, now);
-        // The broker mutes only the old connection. If the quota is still exceeded, its next response says so.
+        // The broker mutes only the old connection. If the quota is still exceeded, its next
+        // response says so.
         self.responsiveness.throttled_until = self.responsiveness.throttled_until.min(now);
         self.channel.take()
     }

@@ -10,7 +10,8 @@ use crate::warnings::FailureStreak;
 /// How often an attempt that hangs is reported to the `Warnings`.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An outage starts with the first connection attempt and ends with a completed handshake. Errors and warnings describe it.
+/// An outage starts with the first connection attempt and ends with a completed handshake. Errors
+/// and warnings describe it.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
     began_at: Option<Instant>,
@@ -19,9 +20,11 @@ pub(super) struct Outage {
     pub(super) streak: FailureStreak,
     /// Whether a handshake has ever been completed.
     pub(super) has_connected: bool,
-    /// The reason of the last failed attempt, with the address. Before the first attempt: why the last connection ended.
+    /// The reason of the last failed attempt, with the address. Before the first attempt: why the
+    /// last connection ended.
     cause: Option<Arc<str>>,
-    /// The last attempt, if it has failed after the client's last working connection has ended. An older failure may be outdated.
+    /// The last attempt, if it has failed after the client's last working connection has ended. An
+    /// older failure may be outdated.
     pub(super) recent_failure: Option<FailedAttempt>,
 }
 
@@ -35,7 +38,8 @@ impl Outage {
     /// Starts the outage with a connection attempt, if it has not started yet.
     pub(super) fn begin(&mut self, now: Instant) {
         if self.began_at.is_none() {
-            *self = Self { began_at: Some(now), has_connected: self.has_connected, ..Self::default() };
+            *self =
+                Self { began_at: Some(now), has_connected: self.has_connected, ..Self::default() };
         }
         self.report_at = now + REPORT_INTERVAL;
     }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_protocol::frame::{Frame, encode_request};
 use milena_protocol::wire::Decoder;
-use milena_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, Message, Request, VersionRange};
+use milena_protocol::{
+    ApiKey, DecodeError, EncodeError, ErrorCode, Message, Request, VersionRange,
+};
 
 use super::NodeLane;
 use super::kafka_releases::explain_mismatch;
@@ -22,7 +24,12 @@ pub trait OutboundRequest: Send + std::fmt::Debug {
     /// The versions in which this client can encode the request.
     fn versions(&self) -> VersionRange;
     /// Encodes the request as a frame.
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError>;
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError>;
 }
 
 impl<R: Request> OutboundRequest for R {
@@ -34,7 +41,12 @@ impl<R: Request> OutboundRequest for R {
         R::VERSIONS
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         encode_request(self, version, correlation_id, Some(client_id))
     }
 }
@@ -66,7 +78,12 @@ impl OutboundRequest for SharedRequest {
         self.0.versions()
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         self.0.encode(version, correlation_id, client_id)
     }
 }
@@ -102,16 +119,18 @@ pub struct ClientRequest {
     pub versions: VersionRange,
     /// request.timeout.ms for this request. The client closes the connection when it has passed.
     pub timeout: Duration,
-    /// How long the broker may intentionally delay the response, as in Fetch and JoinGroup. Only a longer silence counts as
-    /// unresponsive. Included in `timeout`.
+    /// How long the broker may intentionally delay the response, as in Fetch and JoinGroup. Only a
+    /// longer silence counts as unresponsive. Included in `timeout`.
     pub may_wait: Duration,
-    /// Whether the broker sends a response. Without one (produce with acks=0) the request is complete when it is written, and
-    /// the earlier requests on its connection have ended.
+    /// Whether the broker sends a response. Without one (produce with acks=0) the request is
+    /// complete when it is written, and the earlier requests on its connection have ended.
     pub expects_response: bool,
-    /// Whether the broker may receive the request twice without harm. Only then may the client close a silent connection before the
-    /// timeout, because the broker's name now resolves to a different address.
+    /// Whether the broker may receive the request twice without harm. Only then may the client
+    /// close a silent connection before the timeout, because the broker's name now resolves to a
+    /// different address.
     pub may_repeat: bool,
-    /// The most bytes of records that a fetch can return. If its connection fails, the next fetch asks for less.
+    /// The most bytes of records that a fetch can return. If its connection fails, the next fetch
+    /// asks for less.
     pub fetch_bytes: Option<usize>,
 }
 
@@ -133,8 +152,8 @@ impl ClientRequest {
 
 /// The result of a request (Kafka: `ClientResponse`). Every accepted request gets exactly one.
 ///
-/// The results of a connection come in the order of the requests. But requests without a response that have waited for an
-/// earlier response get their results just before it.
+/// The results of a connection come in the order of the requests. But requests without a response
+/// that have waited for an earlier response get their results just before it.
 #[derive(Debug)]
 pub struct ClientResponse {
     /// The request.
@@ -156,7 +175,8 @@ pub struct Response {
     pub version: i16,
     /// The response without its header. Empty for a request without a response.
     pub body: Bytes,
-    /// The limit for the elements of all arrays. An element of a few bytes can need a hundred bytes of memory.
+    /// The limit for the elements of all arrays. An element of a few bytes can need a hundred bytes
+    /// of memory.
     pub(crate) elements_max: usize,
 }
 
@@ -207,7 +227,8 @@ pub enum RequestFailure {
     /// The request cannot be encoded in the common version. It was not sent.
     #[error("cannot encode the request: {0}")]
     Encode(Arc<EncodeError>),
-    /// No broker has responded before the deadline, even though the client may have sent the request several times.
+    /// No broker has responded before the deadline, even though the client may have sent the
+    /// request several times.
     #[error("no answer from {target} within {} ms: {cause}", .waited.as_millis())]
     DeadlinePassed {
         /// The target of the request.
@@ -256,7 +277,8 @@ impl From<RequestFailure> for Error {
 
 #[doc(hidden)]
 impl Error {
-    /// The error of a call whose request has no response. Its timeout is [`ErrorKind::Unreachable`] if no broker has ever responded.
+    /// The error of a call whose request has no response. Its timeout is [`ErrorKind::Unreachable`]
+    /// if no broker has ever responded.
     pub fn from_failure(failure: RequestFailure, cluster: &Cluster) -> Self {
         match failure {
             RequestFailure::DeadlinePassed { .. } => {
@@ -304,7 +326,12 @@ impl<R: Request> OutboundRequest for Versioned<R> {
         self.versions
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         encode_request(&self.request, version, correlation_id, Some(client_id))
     }
 }

@@ -1,21 +1,24 @@
 //! [`Responsiveness`]: decides when a silent broker counts as unresponsive.
 //!
-//! A broker is unresponsive after a multiple of the usual response time, but at least after a fixed minimum. The estimate is the one that
-//! TCP uses for retransmissions (RFC 6298). Kafka's clients notice a silent broker only after request.timeout.ms.
+//! A broker is unresponsive after a multiple of the usual response time, but at least after a fixed
+//! minimum. The estimate is the one that TCP uses for retransmissions (RFC 6298). Kafka's clients
+//! notice a silent broker only after request.timeout.ms.
 //!
-//! The mark is a guess, and is often wrong: a garbage collection of 700 ms looks exactly like a dead host. So it may trigger only
-//! precautions that are harmless for a live broker. The client asks other brokers for metadata, sends this one no new batches, and limits
-//! the memory of its partitions. The mark alone never fails or resends a batch. Batches in flight move when the metadata shows a leader
-//! with a higher epoch. That is why the bound can be 500 ms, whereas a request timeout of 500 ms would keep cutting off slow brokers. See
-//! "Detecting a dead broker" in docs/dev/design.md.
+//! The mark is a guess, and is often wrong: a garbage collection of 700 ms looks exactly like a
+//! dead host. So it may trigger only precautions that are harmless for a live broker. The client
+//! asks other brokers for metadata, sends this one no new batches, and limits the memory of its
+//! partitions. The mark alone never fails or resends a batch. Batches in flight move when the
+//! metadata shows a leader with a higher epoch. That is why the bound can be 500 ms, whereas a
+//! request timeout of 500 ms would keep cutting off slow brokers. See "Detecting a dead broker" in
+//! docs/dev/design.md.
 
 use std::time::Duration;
 
 use super::channel::InFlightRequest;
 use crate::time::Instant;
 
-/// Limits the influence of one slow response to this multiple of the current bound. So a single outage does not hide the next one, but the
-/// bound still adapts to a broker that stays slow.
+/// Limits the influence of one slow response to this multiple of the current bound. So a single
+/// outage does not hide the next one, but the bound still adapts to a broker that stays slow.
 const SAMPLE_LIMIT: u32 = 2;
 
 /// The signs of life on one connection to a broker. They outlive the connection.
@@ -24,7 +27,8 @@ pub(super) struct Responsiveness {
     response_times: ResponseTimes,
     /// The time of the last response.
     pub(super) answered_at: Instant,
-    /// When bytes or batches have last moved, or will move again after a throttle time. Silence and timeouts count from here.
+    /// When bytes or batches have last moved, or will move again after a throttle time. Silence and
+    /// timeouts count from here.
     pub(super) moved_at: Instant,
     /// Until this time, the broker has asked not to get requests (KIP-219).
     pub(super) throttled_until: Instant,
@@ -37,10 +41,11 @@ impl Responsiveness {
         self.unresponsive_since.is_some()
     }
 
-    /// Returns the time from which the response to the oldest in-flight request has been due. Responses arrive in order, so this is never
-    /// before the previous response.
+    /// Returns the time from which the response to the oldest in-flight request has been due.
+    /// Responses arrive in order, so this is never before the previous response.
     pub(super) fn silent_since(&self, oldest: &InFlightRequest) -> Instant {
-        oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until) + oldest.may_wait
+        oldest.sent_at.max(self.answered_at).max(self.moved_at).max(self.throttled_until)
+            + oldest.may_wait
     }
 
     /// Returns the silence after which the broker is unresponsive.
@@ -48,7 +53,12 @@ impl Responsiveness {
         self.response_times.bound(floor)
     }
 
-    pub(super) fn note_response(&mut self, request: &InFlightRequest, floor: Option<Duration>, now: Instant) {
+    pub(super) fn note_response(
+        &mut self,
+        request: &InFlightRequest,
+        floor: Option<Duration>,
+        now: Instant,
+    ) {
         if let Some(floor) = floor {
             let took = now - request.sent_at.max(self.answered_at).max(self.throttled_until);
             self.response_times.record_response_time(took.saturating_sub(request.may_wait), floor);
@@ -56,12 +66,14 @@ impl Responsiveness {
         self.answered_at = now;
     }
 
-    /// Starts the timeouts of the requests in flight again, because they only wait for their turn on the link (behaviour unhealthy_60).
+    /// Starts the timeouts of the requests in flight again, because they only wait for their turn
+    /// on the link (behaviour unhealthy_60).
     pub(super) fn note_progress(&mut self, at: Instant) {
         self.moved_at = self.moved_at.max(at);
     }
 
-    /// Notes that the broker throttles this client until the given time. Never shortens an earlier throttling.
+    /// Notes that the broker throttles this client until the given time. Never shortens an earlier
+    /// throttling.
     pub(super) fn throttle_until(&mut self, until: Instant) {
         self.throttled_until = self.throttled_until.max(until);
     }
@@ -122,7 +134,10 @@ mod tests {
     #[test]
     fn slow_broker_has_a_higher_bound() {
         let steady = after([700; 50]);
-        assert!(steady > Duration::from_millis(700) && steady < Duration::from_millis(720), "{steady:?}");
+        assert!(
+            steady > Duration::from_millis(700) && steady < Duration::from_millis(720),
+            "{steady:?}"
+        );
         let unsteady = after([100, 900].repeat(50));
         assert!(unsteady > Duration::from_millis(1_500), "{unsteady:?}");
     }

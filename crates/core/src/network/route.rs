@@ -1,7 +1,8 @@
 //! [`Router`]: how the client reaches a broker whose advertised address is behind a tunnel.
 //!
-//! The rest of the client knows only the advertised addresses. So TLS checks the advertised name, and errors name the broker as its
-//! operators know it. They add the route, because the client cannot tell a silent tunnel from a silent broker.
+//! The rest of the client knows only the advertised addresses. So TLS checks the advertised name,
+//! and errors name the broker as its operators know it. They add the route, because the client
+//! cannot tell a silent tunnel from a silent broker.
 
 use milena_protocol::HostPort;
 
@@ -36,11 +37,13 @@ impl Router {
         Self { address_map: config.address_map.clone(), proxy: config.socks5_proxy.clone() }
     }
 
-    /// Returns the route to an advertised address, or to one of bootstrap.servers. The map is applied once, so it can swap two addresses.
+    /// Returns the route to an advertised address, or to one of bootstrap.servers. The map is
+    /// applied once, so it can swap two addresses.
     pub fn route<'a>(&'a self, broker: HostPort<'a>) -> Route<'a> {
         let borrow = |(host, port): &'a (String, u16)| HostPort { host, port: *port };
-        let is_broker =
-            |(host, port): &(String, u16)| *port == broker.port && host.eq_ignore_ascii_case(broker.host);
+        let is_broker = |(host, port): &(String, u16)| {
+            *port == broker.port && host.eq_ignore_ascii_case(broker.host)
+        };
         let mapped = self.address_map.iter().find(|[advertised, _]| is_broker(advertised));
         match (self.proxy.as_ref().map(borrow), mapped.map(|[_, reachable]| borrow(reachable))) {
             (Some(proxy), mapped) => Route::Proxied { proxy, target: mapped.unwrap_or(broker) },
@@ -58,13 +61,16 @@ impl Router {
         }
     }
 
-    /// Returns the address for messages, such as `kafka:9092 (through localhost:19092 of milena.address.map)`.
+    /// Returns the address for messages, such as
+    /// `kafka:9092 (through localhost:19092 of milena.address.map)`.
     pub fn describe(&self, broker: HostPort<'_>) -> String {
         match self.route(broker) {
             Route::Direct => broker.to_string(),
             Route::Mapped(address) => format!("{broker} (through {address} of milena.address.map)"),
             Route::Proxied { proxy, target } if target != broker => {
-                format!("{broker} (through the SOCKS5 proxy {proxy} and {target} of milena.address.map)")
+                format!(
+                    "{broker} (through the SOCKS5 proxy {proxy} and {target} of milena.address.map)"
+                )
             }
             Route::Proxied { proxy, .. } => format!("{broker} (through the SOCKS5 proxy {proxy})"),
         }
@@ -90,8 +96,10 @@ mod tests {
         }
         config.set("milena.socks5.proxy", "socks5h://p:1080").unwrap();
         for (broker, mapped) in cases {
-            let expected =
-                Route::Proxied { proxy: address("p:1080"), target: address(mapped.unwrap_or(broker)) };
+            let expected = Route::Proxied {
+                proxy: address("p:1080"),
+                target: address(mapped.unwrap_or(broker)),
+            };
             assert_eq!(Router::new(&config).route(address(broker)), expected);
         }
     }

@@ -1,32 +1,42 @@
-//! The decision whether a batch is complete, sent again, split, renumbered or failed (Kafka: `Sender.completeBatch`,
-//! `TransactionManager.canRetry`).
+//! The decision whether a batch is complete, sent again, split, renumbered or failed (Kafka:
+//! `Sender.completeBatch`, `TransactionManager.canRetry`).
 //!
-//! This file decides whether a record is written once, twice or never. Each batch has one [`BatchState`], and only [`decide`] changes it.
-//! That function is pure: `produce_attempt.rs` collects its inputs, and carries out the [`Action`] that it returns.
+//! This file decides whether a record is written once, twice or never. Each batch has one
+//! [`BatchState`], and only [`decide`] changes it. That function is pure: `produce_attempt.rs`
+//! collects its inputs, and carries out the [`Action`] that it returns.
 //!
 //! # What the leader does
 //!
-//! For each producer and partition, the leader remembers the epoch and the sequence numbers of the last five batches. It handles a batch
-//! in this order:
+//! For each producer and partition, the leader remembers the epoch and the sequence numbers of the
+//! last five batches. It handles a batch in this order:
 //!
-//! 1. It validates the size and the records. So such a refusal says nothing about an earlier attempt of the same batch.
+//! 1. It validates the size and the records. So such a refusal says nothing about an earlier
+//!    attempt of the same batch.
 //! 2. It refuses an epoch that is older than the one it has seen last.
-//! 3. If it remembers exactly this range of sequence numbers, it acknowledges the batch without writing it again.
-//! 4. It writes the batch if that continues the sequence, or starts a newer epoch at 0. Otherwise it answers
-//!    OUT_OF_ORDER_SEQUENCE_NUMBER. But a leader that has forgotten the producer accepts any sequence number.
+//! 3. If it remembers exactly this range of sequence numbers, it acknowledges the batch without
+//!    writing it again.
+//! 4. It writes the batch if that continues the sequence, or starts a newer epoch at 0. Otherwise
+//!    it answers OUT_OF_ORDER_SEQUENCE_NUMBER. But a leader that has forgotten the producer accepts
+//!    any sequence number.
 //!
 //! # What follows for the producer
 //!
-//! * Only a response about the batch itself acknowledges it. A later batch proves nothing, because of the exception in step 4.
-//! * A batch that may be in the log is *in doubt*. It is sent again with the same bytes, because nothing else is recognised in step 3.
-//! * The doubt ends only with an acknowledgement, or when the real leader *denies* the batch, which means that the leader's sequence error
-//!   shows that the batch is not in its log. Only then may the batch get new sequence numbers.
-//! * If none of this can decide, the batch fails, and `maybe_written()` tells the caller that it may be in the log.
+//! * Only a response about the batch itself acknowledges it. A later batch proves nothing, because
+//!   of the exception in step 4.
+//! * A batch that may be in the log is *in doubt*. It is sent again with the same bytes, because
+//!   nothing else is recognised in step 3.
+//! * The doubt ends only with an acknowledgement, or when the real leader *denies* the batch, which
+//!   means that the leader's sequence error shows that the batch is not in its log. Only then may
+//!   the batch get new sequence numbers.
+//! * If none of this can decide, the batch fails, and `maybe_written()` tells the caller that it
+//!   may be in the log.
 //!
-//! A batch can also end without this function, when delivery.timeout.ms passes or the producer closes. Its state then stays as it is.
+//! A batch can also end without this function, when delivery.timeout.ms passes or the producer
+//! closes. Its state then stays as it is.
 //!
-//! `batch_state/table.rs` pins the result for every state and error code. `batch_state/model.rs` runs this function and the bookkeeping
-//! of sequences against a small broker, through all short histories of faults.
+//! `batch_state/table.rs` pins the result for every state and error code. `batch_state/model.rs`
+//! runs this function and the bookkeeping of sequences against a small broker, through all short
+//! histories of faults.
 
 #[cfg(test)]
 mod model;
@@ -40,15 +50,17 @@ use super::policy::{CONCURRENT_RETRIES, Guarantee, Policy};
 /// What the attempts that have ended say about a batch and its partition's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchState {
-    /// The batch was never sent, or brokers have refused each attempt before the append. Only in this state is `maybe_written()` false.
+    /// The batch was never sent, or brokers have refused each attempt before the append. Only in
+    /// this state is `maybe_written()` false.
     NotWritten,
     /// An attempt may have written it with its present sequence numbers, or may still do so.
     InDoubt,
-    /// The batch is a piece of a batch that was in doubt when it had to be split. The leader may have the whole batch, but does not look
-    /// for pieces.
+    /// The batch is a piece of a batch that was in doubt when it had to be split. The leader may
+    /// have the whole batch, but does not look for pieces.
     PieceInDoubt,
-    /// It was in doubt, but the leader has denied having it, or its topic was replaced. It may get new sequence numbers. The caller still
-    /// hears that it may be written, because a leader that has forgotten the producer gives the same answer.
+    /// It was in doubt, but the leader has denied having it, or its topic was replaced. It may get
+    /// new sequence numbers. The caller still hears that it may be written, because a leader that
+    /// has forgotten the producer gives the same answer.
     Denied,
     /// The leader has confirmed that it is in the log.
     Acknowledged,
@@ -59,11 +71,13 @@ pub(crate) enum BatchState {
 pub(crate) enum BatchEvent {
     /// An attempt to send it has ended.
     Attempt(AttemptOutcome, BatchContext),
-    /// The batch is about to get new sequence numbers, although the leader has acknowledged a later batch of the old sequence.
+    /// The batch is about to get new sequence numbers, although the leader has acknowledged a later
+    /// batch of the old sequence.
     Overtaken,
     /// Its topic was deleted and recreated.
     TopicReplaced,
-    /// The metadata has returned to a former topic, where the batch had this state. The replacement was only outdated metadata.
+    /// The metadata has returned to a former topic, where the batch had this state. The replacement
+    /// was only outdated metadata.
     TopicRestored(BatchState),
 }
 
@@ -73,12 +87,15 @@ pub(crate) enum AttemptOutcome {
     /// The leader has answered without an error. With acks=0, the socket has taken the request.
     Acknowledged,
     Error(BrokerError),
-    /// The request has timed out, its connection was closed, or the producer has stopped waiting because there is a new leader.
+    /// The request has timed out, its connection was closed, or the producer has stopped waiting
+    /// because there is a new leader.
     NoResponse {
-        /// Whether a request that was larger than those of Java's producer may have ended the connection.
+        /// Whether a request that was larger than those of Java's producer may have ended the
+        /// connection.
         is_request_oversized: bool,
     },
-    /// The request could not be built, for example because the broker supports none of its versions.
+    /// The request could not be built, for example because the broker supports none of its
+    /// versions.
     NotSent,
 }
 
@@ -86,7 +103,8 @@ pub(crate) enum AttemptOutcome {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BrokerError {
     pub(crate) code: ErrorCode,
-    /// Whether the response names some records of the batch as invalid, but not all of them (KIP-467).
+    /// Whether the response names some records of the batch as invalid, but not all of them
+    /// (KIP-467).
     pub(crate) names_some_records: bool,
     pub(crate) has_log_start_offset: bool,
     /// Whether other brokers have confirmed that this one is the leader, or there are no others.
@@ -99,11 +117,14 @@ pub(crate) struct BatchContext {
     /// The attempts that count against `retries`, including this one.
     pub(crate) attempts: u32,
     pub(crate) size: BatchSize,
-    /// Whether delivery.timeout.ms has passed during the attempt, so that the records have already failed.
+    /// Whether delivery.timeout.ms has passed during the attempt, so that the records have already
+    /// failed.
     pub(crate) has_expired: bool,
-    /// Whether an earlier batch of the same sequence is in flight, or will be sent again with its present sequence numbers.
+    /// Whether an earlier batch of the same sequence is in flight, or will be sent again with its
+    /// present sequence numbers.
     pub(crate) follows_pending_batch: bool,
-    /// Whether the batch has an older epoch than the producer, because another partition has started a new one.
+    /// Whether the batch has an older epoch than the producer, because another partition has
+    /// started a new one.
     pub(crate) has_old_epoch: bool,
 }
 
@@ -124,25 +145,29 @@ pub(crate) enum Action {
     Complete,
     /// The producer sends the batch again after a backoff.
     Retry,
-    /// The producer sends the batch again without a backoff, as soon as the batches before it are sent.
+    /// The producer sends the batch again without a backoff, as soon as the batches before it are
+    /// sent.
     RetryInTurn,
     /// Like `Retry`, and meanwhile it asks other brokers who the leader is.
     ConfirmLeader,
-    /// The producer gives up the partition's sequence. When no batch is in flight or in doubt any more, the waiting ones get new sequence
-    /// numbers in the next epoch (KIP-360).
+    /// The producer gives up the partition's sequence. When no batch is in flight or in doubt any
+    /// more, the waiting ones get new sequence numbers in the next epoch (KIP-360).
     StartNewEpoch,
-    /// The producer replaces the batch by smaller ones, which share its sequence numbers and inherit its new state.
+    /// The producer replaces the batch by smaller ones, which share its sequence numbers and
+    /// inherit its new state.
     Split,
     /// The producer fails the records that the response names, and sends the others in a new epoch.
     RemoveInvalidRecords,
-    /// It fails the records. The following batches show whether that has left a gap in the sequence (behaviour idempotence_33).
+    /// It fails the records. The following batches show whether that has left a gap in the sequence
+    /// (behaviour idempotence_33).
     Fail,
     /// The producer fails the records, and accepts no more.
     FailProducer,
 }
 
 impl BatchState {
-    /// Whether the log may have the batch, or the whole of which it is a piece, with the present sequence numbers.
+    /// Whether the log may have the batch, or the whole of which it is a piece, with the present
+    /// sequence numbers.
     pub(crate) fn is_in_doubt(self) -> bool {
         matches!(self, Self::InDoubt | Self::PieceInDoubt)
     }
@@ -163,14 +188,17 @@ pub(crate) fn decide(state: BatchState, event: BatchEvent, policy: Policy) -> (B
     match event {
         BatchEvent::Attempt(outcome, circumstances) => {
             let (state, action) = after_attempt(state, outcome, circumstances, policy);
-            // The caller has been told that the records have failed, and may have sent them again. So this batch is never retried. An
-            // acknowledgement still helps, because it shows that the sequence has no gap.
+            // The caller has been told that the records have failed, and may have sent them again.
+            // So this batch is never retried. An acknowledgement still helps, because it shows that
+            // the sequence has no gap.
             let must_end = circumstances.has_expired && action != Action::Complete;
             (state, if must_end { Action::Fail } else { action })
         }
-        // A leader accepts a batch behind a missing one only if it has forgotten the producer, or if a delayed request has filled the gap.
-        // Either way, its denial of the earlier batch proves nothing, and an unanswered attempt may have written that. A batch that was
-        // always refused cannot be in the log, so it is written late, as in Java (behaviour idempotence_60).
+        // A leader accepts a batch behind a missing one only if it has forgotten the producer, or
+        // if a delayed request has filled the gap. Either way, its denial of the earlier batch
+        // proves nothing, and an unanswered attempt may have written that. A batch that was always
+        // refused cannot be in the log, so it is written late, as in Java (behaviour
+        // idempotence_60).
         BatchEvent::Overtaken if state == BatchState::NotWritten => (state, Action::RetryInTurn),
         BatchEvent::Overtaken => (state, Action::Fail),
         // The new topic has a new log, without any of our batches (behaviour field_10).
@@ -192,14 +220,18 @@ fn after_attempt(
         AttemptOutcome::Error(error) if is_refused_before_append(error.code) => {
             after_error(state, error, circumstances, policy)
         }
-        AttemptOutcome::Error(error) => after_error(state.with_doubt(), error, circumstances, policy),
-        // The leader may or may not have written the batch, and recognises a duplicate only by the exact range of its sequence numbers.
-        // Suppose that it did write 60..=69. If we now sent 60..=64, it would answer OUT_OF_ORDER_SEQUENCE_NUMBER, and we would report a
-        // failure for records that are in the log. So a missing response never splits a batch, however large it is (behaviour
-        // accumulator_62).
+        AttemptOutcome::Error(error) => {
+            after_error(state.with_doubt(), error, circumstances, policy)
+        }
+        // The leader may or may not have written the batch, and recognises a duplicate only by the
+        // exact range of its sequence numbers. Suppose that it did write 60..=69. If we now sent
+        // 60..=64, it would answer OUT_OF_ORDER_SEQUENCE_NUMBER, and we would report a failure for
+        // records that are in the log. So a missing response never splits a batch, however large it
+        // is (behaviour accumulator_62).
         //
-        // If the request had too many batches for a gateway, the next requests carry fewer of them. Java's producer would not have sent
-        // so large a request, so such a failure is retried even if `retries` is used up.
+        // If the request had too many batches for a gateway, the next requests carry fewer of them.
+        // Java's producer would not have sent so large a request, so such a failure is retried even
+        // if `retries` is used up.
         AttemptOutcome::NoResponse { is_request_oversized } => {
             let may_retry = circumstances.attempts <= policy.retries || is_request_oversized;
             (state.with_doubt(), if may_retry { Action::Retry } else { Action::Fail })
@@ -208,8 +240,8 @@ fn after_attempt(
     }
 }
 
-/// Decides what happens to a batch after a broker's error. If the error leaves open whether this attempt was written, `state` already says
-/// so.
+/// Decides what happens to a batch after a broker's error. If the error leaves open whether this
+/// attempt was written, `state` already says so.
 fn after_error(
     state: BatchState,
     error: BrokerError,
@@ -218,15 +250,16 @@ fn after_error(
 ) -> (BatchState, Action) {
     let BatchContext { attempts, size, has_old_epoch, .. } = circumstances;
     let (guarantee, has_retries) = (policy.guarantee, attempts <= policy.retries);
-    // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A transaction fails with its first invalid
-    // record anyway. And without an ordering guarantee, later batches would overtake the valid records (behaviours accumulator_67,
-    // accumulator_69).
+    // Removing records changes the range of sequence numbers, which a batch in doubt must keep. A
+    // transaction fails with its first invalid record anyway. And without an ordering guarantee,
+    // later batches would overtake the valid records (behaviours accumulator_67, accumulator_69).
     let may_remove_records = !state.is_in_doubt()
         && has_retries
         && matches!(guarantee, Guarantee::Ordered | Guarantee::Idempotent);
     match error.code {
-        // Some brokers answer a duplicate with this error instead of its offset (behaviour idempotence_31). If no attempt can have written
-        // the batch, the broker has only found a lower sequence number than it expects, and the next arm applies.
+        // Some brokers answer a duplicate with this error instead of its offset (behaviour
+        // idempotence_31). If no attempt can have written the batch, the broker has only found a
+        // lower sequence number than it expects, and the next arm applies.
         ErrorCode::DUPLICATE_SEQUENCE_NUMBER if state.is_in_doubt() => {
             (BatchState::Acknowledged, Action::Complete)
         }
@@ -237,32 +270,41 @@ fn after_error(
         {
             after_sequence_error(state, error, circumstances, guarantee)
         }
-        // The producer has a newer epoch, which the leader will accept. But the leader rejects an old epoch before it checks for
-        // duplicates, so a batch that may already be written has to fail.
+        // The producer has a newer epoch, which the leader will accept. But the leader rejects an
+        // old epoch before it checks for duplicates, so a batch that may already be written has to
+        // fail.
         ErrorCode::INVALID_PRODUCER_EPOCH
             if guarantee == Guarantee::Idempotent && has_old_epoch && !state.is_in_doubt() =>
         {
             (state, Action::StartNewEpoch)
         }
-        // With transactions, the `TransactionManager` decides whether a failed batch ends the transaction or the producer.
-        ErrorCode::PRODUCER_FENCED if guarantee == Guarantee::Idempotent => (state, Action::FailProducer),
+        // With transactions, the `TransactionManager` decides whether a failed batch ends the
+        // transaction or the producer.
+        ErrorCode::PRODUCER_FENCED if guarantee == Guarantee::Idempotent => {
+            (state, Action::FailProducer)
+        }
         ErrorCode::CLUSTER_AUTHORIZATION_FAILED => (state, Action::FailProducer),
-        // The coordinator is still completing the previous transaction. These retries are quick, so they would use up a small `retries`.
+        // The coordinator is still completing the previous transaction. These retries are quick, so
+        // they would use up a small `retries`.
         ErrorCode::CONCURRENT_TRANSACTIONS
             if guarantee == Guarantee::Transactional && attempts <= CONCURRENT_RETRIES =>
         {
             (state, Action::Retry)
         }
-        _ if error.names_some_records && may_remove_records => (state, Action::RemoveInvalidRecords),
-        // The leader will never take these bytes, so even a batch in doubt is split, as in Java. If the whole is not in the log, the pieces
-        // continue the sequence and are written. RECORD_LIST_TOO_LARGE means that a grown batch exceeds the topic's segment.bytes.
+        _ if error.names_some_records && may_remove_records => {
+            (state, Action::RemoveInvalidRecords)
+        }
+        // The leader will never take these bytes, so even a batch in doubt is split, as in Java. If
+        // the whole is not in the log, the pieces continue the sequence and are written.
+        // RECORD_LIST_TOO_LARGE means that a grown batch exceeds the topic's segment.bytes.
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE
             if size != BatchSize::SingleRecord && policy.splits_large_batches() =>
         {
             (if state.is_in_doubt() { BatchState::PieceInDoubt } else { state }, Action::Split)
         }
-        // An invalid record fails its whole batch. A grown batch is split first, so that no more records fail than in Java. That cannot
-        // help a batch in doubt: the piece with the invalid record would leave a gap, which the pieces behind it could never cross.
+        // An invalid record fails its whole batch. A grown batch is split first, so that no more
+        // records fail than in Java. That cannot help a batch in doubt: the piece with the invalid
+        // record would leave a gap, which the pieces behind it could never cross.
         ErrorCode::INVALID_RECORD | ErrorCode::INVALID_TIMESTAMP
             if size == BatchSize::Grown && !state.is_in_doubt() =>
         {
@@ -273,49 +315,58 @@ fn after_error(
     }
 }
 
-/// The broker says that the batch neither continues the sequence nor repeats a batch that it remembers.
+/// The broker says that the batch neither continues the sequence nor repeats a batch that it
+/// remembers.
 ///
-/// These retries ignore `retries`, as in Java: the cause is another batch or the broker's state, and delivery.timeout.ms still applies.
+/// These retries ignore `retries`, as in Java: the cause is another batch or the broker's state,
+/// and delivery.timeout.ms still applies.
 fn after_sequence_error(
     state: BatchState,
     error: BrokerError,
     circumstances: BatchContext,
     guarantee: Guarantee,
 ) -> (BatchState, Action) {
-    // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch makes the leader refuse the second one. The
-    // gap will close, so the sequence goes on (behaviour idempotence_32). A doubt stays, because delayed copies of both may still be
+    // This is the usual cause: with 0..=9 and 10..=19 in flight, any failure of the first batch
+    // makes the leader refuse the second one. The gap will close, so the sequence goes on
+    // (behaviour idempotence_32). A doubt stays, because delayed copies of both may still be
     // written.
     if circumstances.follows_pending_batch {
         return (state, Action::RetryInTurn);
     }
-    // The gap is real, and only a new epoch gets past it. In a transaction, that would abort the records that are already written.
+    // The gap is real, and only a new epoch gets past it. In a transaction, that would abort the
+    // records that are already written.
     if guarantee == Guarantee::Transactional {
         return (state, Action::Fail);
     }
-    // Without log_start_offset, the partition has left the broker while the broker was building the response. Java also just tries again.
+    // Without log_start_offset, the partition has left the broker while the broker was building the
+    // response. Java also just tries again.
     if error.code == ErrorCode::UNKNOWN_PRODUCER_ID && !error.has_log_start_offset {
         return (state, Action::Retry);
     }
-    // A former leader that does not know of its successor also lacks the batch, while the successor may have written it. If we believed
-    // the former leader, the successor would write the batch again in the new epoch (behaviour unhealthy_36).
+    // A former leader that does not know of its successor also lacks the batch, while the successor
+    // may have written it. If we believed the former leader, the successor would write the batch
+    // again in the new epoch (behaviour unhealthy_36).
     if state.is_in_doubt() && !error.is_leader_confirmed {
         return (state, Action::ConfirmLeader);
     }
-    // A leader that has written 60..=69 answers the piece 60..=64 exactly as it would if earlier records were missing. So this is not a
-    // denial, and in a new epoch the piece could be written a second time (behaviour accumulator_62).
+    // A leader that has written 60..=69 answers the piece 60..=64 exactly as it would if earlier
+    // records were missing. So this is not a denial, and in a new epoch the piece could be written
+    // a second time (behaviour accumulator_62).
     if state == BatchState::PieceInDoubt {
         return (state, Action::Fail);
     }
-    // The leader has looked for this very batch, and does not have it (behaviour idempotence_62). One risk remains, as in every Kafka
-    // client. If the gap comes from a batch that has expired, delayed requests with that batch and this one can still arrive before the new
-    // epoch does. This batch is then written twice.
+    // The leader has looked for this very batch, and does not have it (behaviour idempotence_62).
+    // One risk remains, as in every Kafka client. If the gap comes from a batch that has expired,
+    // delayed requests with that batch and this one can still arrive before the new epoch does.
+    // This batch is then written twice.
     (state.without_doubt(), Action::StartNewEpoch)
 }
 
 /// Whether brokers return this error only before they append the batch.
 ///
-/// Any other error leaves a doubt. For example, a leader answers NOT_LEADER_OR_FOLLOWER or REQUEST_TIMED_OUT also while it waits for its
-/// followers, and those may have copied the batch by then.
+/// Any other error leaves a doubt. For example, a leader answers NOT_LEADER_OR_FOLLOWER or
+/// REQUEST_TIMED_OUT also while it waits for its followers, and those may have copied the batch by
+/// then.
 fn is_refused_before_append(code: ErrorCode) -> bool {
     matches!(
         code,

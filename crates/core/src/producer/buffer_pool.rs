@@ -1,8 +1,9 @@
-//! Accounts for buffer.memory, the memory that all batches may use together, and reuses the buffers of finished batches (Kafka:
-//! `BufferPool`).
+//! Accounts for buffer.memory, the memory that all batches may use together, and reuses the buffers
+//! of finished batches (Kafka: `BufferPool`).
 //!
-//! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may be the socket, has released them
-//! (behaviours accumulator_28 and accumulator_29). The number of waiters is limited by the callers: each call of `send` adds at most one.
+//! Each batch reserves its memory. It returns the memory when the last user of its bytes, which may
+//! be the socket, has released them (behaviours accumulator_28 and accumulator_29). The number of
+//! waiters is limited by the callers: each call of `send` adds at most one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -13,16 +14,19 @@ use std::task::{Context, Poll, Waker};
 use crate::invariant::bug;
 use crate::sync::{AtomicUsize, Mutex, MutexGuard, Ordering};
 
-/// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a burst of large batches.
+/// The unused buffers may take 1/4 of buffer.memory, so that they do not keep much memory after a
+/// burst of large batches.
 const SPARE_SHARE: usize = 4;
 
-/// A new batch may reserve at most 1/8 of buffer.memory, divided by the number of partitions that use memory.
+/// A new batch may reserve at most 1/8 of buffer.memory, divided by the number of partitions that
+/// use memory.
 const AHEAD_PART: usize = 8;
 
 /// The memory of a producer's batches.
 ///
-/// Each partition queue has an account. An account is *unavailable* if its partition's leader is unresponsive or unknown. These accounts may
-/// together use only a share of the memory, so that the other partitions always have some (behaviour unhealthy_37).
+/// Each partition queue has an account. An account is *unavailable* if its partition's leader is
+/// unresponsive or unknown. These accounts may together use only a share of the memory, so that the
+/// other partitions always have some (behaviour unhealthy_37).
 pub struct BufferPool {
     total: usize,
     /// The maximum for all unavailable accounts together, in bytes.
@@ -76,7 +80,8 @@ enum WaiterState {
 }
 
 impl BufferPool {
-    /// Creates a pool of `total` bytes. The queues of unavailable partitions may together use at most `share` bytes.
+    /// Creates a pool of `total` bytes. The queues of unavailable partitions may together use at
+    /// most `share` bytes.
     pub fn new(total: usize, share: usize) -> Self {
         let state = PoolState {
             free: i64::try_from(total).unwrap_or(i64::MAX),
@@ -116,20 +121,24 @@ impl BufferPool {
         state.waiters.len() + state.parked.len()
     }
 
-    /// Whether a caller waits for memory. The Sender then sends all batches immediately (behaviour accumulator_22).
+    /// Whether a caller waits for memory. The Sender then sends all batches immediately (behaviour
+    /// accumulator_22).
     pub fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of unavailable accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the
+    /// share of unavailable accounts.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize, account: QueueId) -> Option<Reservation> {
         self.take(bytes, account).then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
 
-    /// Reserves memory for a batch whose first record needs `needed` bytes, under the conditions of [`try_reserve`](Self::try_reserve).
+    /// Reserves memory for a batch whose first record needs `needed` bytes, under the conditions of
+    /// [`try_reserve`](Self::try_reserve).
     ///
-    /// If possible it reserves the `expected` size of the full batch, which avoids copying the buffer when it grows. But it limits this,
-    /// because other batches need the memory too. If the leader does not respond, it reserves only `needed`.
+    /// If possible it reserves the `expected` size of the full batch, which avoids copying the
+    /// buffer when it grows. But it limits this, because other batches need the memory too. If the
+    /// leader does not respond, it reserves only `needed`.
     pub(crate) fn try_reserve_batch(
         self: &Arc<Self>,
         needed: usize,
@@ -144,9 +153,11 @@ impl BufferPool {
         taken.then(|| Reservation { pool: Arc::clone(self), bytes, account })
     }
 
-    /// Returns how many of the `wanted` bytes a new batch may wait for, although its first record needs fewer.
+    /// Returns how many of the `wanted` bytes a new batch may wait for, although its first record
+    /// needs fewer.
     ///
-    /// Free memory stays unused during that wait, so the limit is small: with 32 MiB and six partitions, it is 512 KiB.
+    /// Free memory stays unused during that wait, so the limit is small: with 32 MiB and six
+    /// partitions, it is 512 KiB.
     pub(crate) fn limit_wanted(&self, wanted: usize, account: QueueId) -> usize {
         let state = self.state.lock();
         let most = self.total / AHEAD_PART / state.accounts_in_use.max(1);
@@ -155,21 +166,23 @@ impl BufferPool {
         if state.is_unavailable(account) { 0 } else { wanted.min(most) }
     }
 
-    /// The number of bytes to reserve for a batch of `bytes`. Buffers have standard sizes, so that other batches can reuse them.
+    /// The number of bytes to reserve for a batch of `bytes`. Buffers have standard sizes, so that
+    /// other batches can reuse them.
     pub(crate) fn charge_for(&self, bytes: usize) -> usize {
         charge_for(bytes).min(self.total.max(bytes))
     }
 
-    /// Reserves `bytes` even if they are not free. For records that are already in the producer and are repacked, because their batch is
-    /// split or its format changes.
+    /// Reserves `bytes` even if they are not free. For records that are already in the producer and
+    /// are repacked, because their batch is split or its format changes.
     pub(crate) fn force(self: &Arc<Self>, bytes: usize, account: QueueId) -> Reservation {
         self.state.lock().charge(bytes, account);
         Reservation { pool: Arc::clone(self), bytes, account }
     }
 
-    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters. Waiters of unavailable accounts have a queue
-    /// of their own. If the account becomes unavailable during the wait and the record is `movable`, the result is a reservation of 0 bytes:
-    /// the caller should try another partition.
+    /// Waits for `bytes`, which must not exceed [`total`](Self::total), after all earlier waiters.
+    /// Waiters of unavailable accounts have a queue of their own. If the account becomes
+    /// unavailable during the wait and the record is `movable`, the result is a reservation of 0
+    /// bytes: the caller should try another partition.
     pub fn wait(self: &Arc<Self>, bytes: usize, account: QueueId, movable: bool) -> MemoryWait {
         let waiting = Mutex::new(WaiterState::Waiting(None));
         let waiter = Arc::new(Waiter { needed: bytes, account, movable, state: waiting });
@@ -207,7 +220,8 @@ impl BufferPool {
         self.state.lock().accounts.get(account.index())?.unavailable_reason.clone()
     }
 
-    /// A buffer for a batch with this reservation. It is never larger, because the reservation must match the memory in use.
+    /// A buffer for a batch with this reservation. It is never larger, because the reservation must
+    /// match the memory in use.
     pub(crate) fn buffer(&self, charge: usize) -> Vec<u8> {
         let spare = self.state.lock().spare.take(charge);
         spare.unwrap_or_else(|| Vec::with_capacity(charge + SURPLUS))
@@ -229,10 +243,12 @@ impl BufferPool {
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
-        let (waiters, parked) = (std::mem::take(&mut state.waiters), std::mem::take(&mut state.parked));
+        let (waiters, parked) =
+            (std::mem::take(&mut state.waiters), std::mem::take(&mut state.parked));
         self.waiting.store(0, Ordering::Relaxed);
         let all = waiters.iter().chain(&parked);
-        let wakers: Vec<Waker> = all.filter_map(|waiter| waiter.resolve(WaiterState::Closed)).collect();
+        let wakers: Vec<Waker> =
+            all.filter_map(|waiter| waiter.resolve(WaiterState::Closed)).collect();
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
     }
@@ -275,7 +291,8 @@ impl BufferPool {
                 break;
             }
             state.charge(needed, account);
-            // While holding the pool's lock: a future that is dropped at the same time then sees the memory and returns it.
+            // While holding the pool's lock: a future that is dropped at the same time then sees
+            // the memory and returns it.
             wakers.extend(state.waiters.pop_front().and_then(|w| w.resolve(WaiterState::Granted)));
         }
         self.waiting.store(state.waiters.len(), Ordering::Relaxed);
@@ -294,7 +311,9 @@ impl PoolState {
     }
 
     fn is_unavailable(&self, account: QueueId) -> bool {
-        self.accounts.get(account.index()).is_some_and(|account| account.unavailable_reason.is_some())
+        self.accounts
+            .get(account.index())
+            .is_some_and(|account| account.unavailable_reason.is_some())
     }
 
     /// The number of bytes to reserve for a batch that will need `expected` and has `held` already.
@@ -310,18 +329,21 @@ impl PoolState {
         charge
     }
 
-    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the share of unavailable accounts.
+    /// Reserves `bytes` if they are free, no caller waits, and the account does not exceed the
+    /// share of unavailable accounts.
     fn take(&mut self, bytes: usize, account: QueueId, share: usize) -> bool {
         let nobody_before =
             self.waiters.is_empty() && (self.parked.is_empty() || !self.is_unavailable(account));
-        let taken = nobody_before && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
+        let taken =
+            nobody_before && self.free >= as_i64(bytes) && self.may_hold(bytes, account, share);
         if taken {
             self.charge(bytes, account);
         }
         taken
     }
 
-    /// Whether the share of the unavailable accounts allows these bytes. If they use nothing, a record always fits, whatever its size.
+    /// Whether the share of the unavailable accounts allows these bytes. If they use nothing, a
+    /// record always fits, whatever its size.
     fn may_hold(&self, bytes: usize, account: QueueId, share: usize) -> bool {
         !self.is_unavailable(account)
             || self.unavailable_bytes == 0
@@ -366,12 +388,13 @@ impl PoolState {
         self.waiters.extend(free);
     }
 
-    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of an unavailable account for which there is
-    /// memory.
+    /// The next waiter that gets memory. If the normal queue is empty, it is the first waiter of an
+    /// unavailable account for which there is memory.
     fn next_waiter(&mut self, share: usize) -> Option<&Waiter> {
         if self.waiters.is_empty()
             && let Some(first) = self.parked.pop_front_if(|first| {
-                let may_hold = self.unavailable_bytes == 0 || self.unavailable_bytes + first.needed <= share;
+                let may_hold =
+                    self.unavailable_bytes == 0 || self.unavailable_bytes + first.needed <= share;
                 may_hold && self.free >= as_i64(first.needed)
             })
         {
@@ -396,7 +419,9 @@ impl Waiter {
     fn resolve(&self, to: WaiterState) -> Option<Waker> {
         match std::mem::replace(&mut *self.state.lock(), to) {
             WaiterState::Waiting(waker) => waker,
-            WaiterState::Granted | WaiterState::Again | WaiterState::Closed | WaiterState::Gone => None,
+            WaiterState::Granted | WaiterState::Again | WaiterState::Closed | WaiterState::Gone => {
+                None
+            }
         }
     }
 }
@@ -434,8 +459,8 @@ impl Reservation {
         self.pool.grant_to_waiters(state);
     }
 
-    /// Increases the reservation to the needs of a batch of `bytes`. Returns an unused buffer of that size, or an empty one if there is
-    /// none. `None` if the memory is not free.
+    /// Increases the reservation to the needs of a batch of `bytes`. Returns an unused buffer of
+    /// that size, or an empty one if there is none. `None` if the memory is not free.
     pub(crate) fn grow_batch_to(&mut self, bytes: usize) -> Option<Vec<u8>> {
         let charge = self.pool.charge_for(bytes);
         let mut state = self.pool.state.lock();
@@ -446,7 +471,8 @@ impl Reservation {
         Some(state.spare.take(charge).unwrap_or_default())
     }
 
-    /// Reserves memory for the expected size of the batch, as [`BufferPool::try_reserve_batch`] does.
+    /// Reserves memory for the expected size of the batch, as [`BufferPool::try_reserve_batch`]
+    /// does.
     pub(crate) fn expect_batch_of(&mut self, bytes: usize) {
         let expected = self.pool.charge_for(bytes);
         if expected > self.bytes {
@@ -494,8 +520,8 @@ impl Drop for Reservation {
     }
 }
 
-/// A buffer with its reservation. As the owner of a `Bytes`, it returns both to the pool when the last clone is dropped, which is after the
-/// socket has written the bytes (behaviour field_21).
+/// A buffer with its reservation. As the owner of a `Bytes`, it returns both to the pool when the
+/// last clone is dropped, which is after the socket has written the bytes (behaviour field_21).
 #[derive(Debug)]
 pub struct PooledBuffer {
     buffer: Vec<u8>,
@@ -533,7 +559,8 @@ impl MemoryWait {
         self.waiter.needed
     }
 
-    /// The reason why the partition's records cannot be sent, if it waits for the share of unavailable accounts.
+    /// The reason why the partition's records cannot be sent, if it waits for the share of
+    /// unavailable accounts.
     pub fn unavailable_reason(&self) -> Option<Arc<str>> {
         self.pool.unavailable_reason(self.waiter.account)
     }
@@ -552,7 +579,11 @@ impl Future for MemoryWait {
             WaiterState::Granted => {
                 *state = WaiterState::Gone;
                 let Waiter { needed, account, .. } = *self.waiter;
-                Poll::Ready(Ok(Reservation { pool: Arc::clone(&self.pool), bytes: needed, account }))
+                Poll::Ready(Ok(Reservation {
+                    pool: Arc::clone(&self.pool),
+                    bytes: needed,
+                    account,
+                }))
             }
             WaiterState::Again => {
                 *state = WaiterState::Gone;
@@ -566,7 +597,9 @@ impl Future for MemoryWait {
 
 impl Drop for MemoryWait {
     fn drop(&mut self) {
-        if let WaiterState::Gone | WaiterState::Again | WaiterState::Closed = *self.waiter.state.lock() {
+        if let WaiterState::Gone | WaiterState::Again | WaiterState::Closed =
+            *self.waiter.state.lock()
+        {
             return;
         }
         let mut state = self.pool.state.lock();
@@ -605,13 +638,15 @@ impl QueueId {
 
 /// The minimum reservation of a batch.
 const CHARGE_MIN: usize = 1 << 10;
-/// Up to this size reservations are powers of two. For larger records that would waste too much memory.
+/// Up to this size reservations are powers of two. For larger records that would waste too much
+/// memory.
 const POWERS_UP_TO: usize = 1 << 20;
 
 /// The extra capacity of a buffer, because appending may need a few bytes at the end.
 const SURPLUS: usize = 64;
 
-/// The number of bytes to reserve for a batch of `bytes`. There are only a few sizes, so that other batches can reuse the buffer.
+/// The number of bytes to reserve for a batch of `bytes`. There are only a few sizes, so that other
+/// batches can reuse the buffer.
 fn charge_for(bytes: usize) -> usize {
     match bytes {
         ..=POWERS_UP_TO => bytes.next_power_of_two().max(CHARGE_MIN),
@@ -631,7 +666,8 @@ struct SpareBuffers {
 
 #[derive(Debug, Default)]
 struct SizeClass {
-    /// A stack, so that a steady load keeps reusing the same few buffers, and the others stay at the bottom.
+    /// A stack, so that a steady load keeps reusing the same few buffers, and the others stay at
+    /// the bottom.
     buffers: Vec<Vec<u8>>,
     /// How many buffers at the bottom have not left the stack since the last `take_unused`.
     unused: usize,
@@ -658,8 +694,9 @@ impl SpareBuffers {
         Some(buffer)
     }
 
-    /// Keeps a buffer if it has a standard size. Returns the buffers that exceed `limit` bytes, starting with the size that was not needed
-    /// for the longest time. The caller should free them without holding a lock.
+    /// Keeps a buffer if it has a standard size. Returns the buffers that exceed `limit` bytes,
+    /// starting with the size that was not needed for the longest time. The caller should free them
+    /// without holding a lock.
     fn put(&mut self, buffer: Vec<u8>, limit: usize) -> Vec<Vec<u8>> {
         let capacity = buffer.capacity();
         let charge = charge_for(capacity.saturating_sub(SURPLUS));
@@ -686,7 +723,8 @@ impl SpareBuffers {
         self.bytes
     }
 
-    /// Removes the buffers that were not used since the previous call. The caller should free them without holding a lock.
+    /// Removes the buffers that were not used since the previous call. The caller should free them
+    /// without holding a lock.
     fn take_unused(&mut self) -> Vec<Vec<u8>> {
         let mut unused = Vec::new();
         for of_size in self.by_charge.values_mut() {
@@ -700,7 +738,10 @@ impl SpareBuffers {
     /// Removes all buffers. The caller should free them without holding a lock.
     fn take_all(&mut self) -> Vec<Vec<u8>> {
         self.bytes = 0;
-        std::mem::take(&mut self.by_charge).into_values().flat_map(|of_size| of_size.buffers).collect()
+        std::mem::take(&mut self.by_charge)
+            .into_values()
+            .flat_map(|of_size| of_size.buffers)
+            .collect()
     }
 }
 
@@ -708,7 +749,8 @@ impl SpareBuffers {
 mod tests {
     use super::*;
 
-    /// A pool of 1,000 bytes. The leader of partition 0 does not respond, so partition 0 may use only 400.
+    /// A pool of 1,000 bytes. The leader of partition 0 does not respond, so partition 0 may use
+    /// only 400.
     fn unavailable() -> Arc<BufferPool> {
         let pool = Arc::new(BufferPool::new(1_000, 400));
         pool.set_unavailable(&[(QueueId(0), "broker 1 does not answer".into())].into());
@@ -727,7 +769,11 @@ mod tests {
         assert!(waits.iter_mut().all(|wait| poll(wait).is_pending()), "the share is used up");
         drop(large);
         let got: Vec<_> = waits.iter_mut().map(poll).collect();
-        assert!(got[..4].iter().all(|wait| matches!(wait, Poll::Ready(Ok(memory)) if memory.bytes() == 100)));
+        assert!(
+            got[..4]
+                .iter()
+                .all(|wait| matches!(wait, Poll::Ready(Ok(memory)) if memory.bytes() == 100))
+        );
         assert!(got[4].is_pending(), "no more than the share");
         drop(got);
         assert!(matches!(poll(&mut waits[4]), Poll::Ready(Ok(_))));

@@ -1,4 +1,5 @@
-//! The results of records. All records of a batch share one completion, so that a record needs no allocation of its own.
+//! The results of records. All records of a batch share one completion, so that a record needs no
+//! allocation of its own.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +30,8 @@ pub(crate) enum Outcome {
     },
     /// The batch has failed. [`Delivery::maybe_written`] shows whether a broker may have it.
     Failed(ProduceError),
-    /// The broker has rejected the batch because of some of its records, which are sorted by index (KIP-467).
+    /// The broker has rejected the batch because of some of its records, which are sorted by index
+    /// (KIP-467).
     Refused { code: ErrorCode, records: Arc<[(u32, Option<Arc<str>>)]> },
     /// The records were moved to other batches. Sorted by the index of the first record.
     Split(Vec<Piece>),
@@ -51,7 +53,8 @@ pub struct BatchCompletion {
     partition: i32,
     /// How often the records were sent.
     attempts: AtomicU32,
-    /// Whether the batch is in flight, or its state is not `BatchState::NotWritten`. A copy for the callers' threads.
+    /// Whether the batch is in flight, or its state is not `BatchState::NotWritten`. A copy for the
+    /// callers' threads.
     maybe_written: AtomicBool,
     /// The number of records. 0 while the batch accepts more.
     records: AtomicU32,
@@ -117,7 +120,8 @@ impl BatchCompletion {
             return Poll::Ready(outcome);
         }
         let mut wakers = self.wakers.lock();
-        // `resolve` sets the outcome before it takes the wakers. If there is no outcome here, `resolve` will see this waker.
+        // `resolve` sets the outcome before it takes the wakers. If there is no outcome here,
+        // `resolve` will see this waker.
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
         }
@@ -137,7 +141,12 @@ impl BatchCompletion {
 
     /// Returns the result of the record at this index.
     #[inline]
-    fn read(&self, index: u32, outcome: &Outcome, timestamp: i64) -> Result<RecordMetadata, ProduceError> {
+    fn read(
+        &self,
+        index: u32,
+        outcome: &Outcome,
+        timestamp: i64,
+    ) -> Result<RecordMetadata, ProduceError> {
         match outcome {
             Outcome::Acknowledged { base_offset, log_append_time } => Ok(RecordMetadata {
                 topic: Arc::clone(&self.topic),
@@ -173,7 +182,8 @@ impl BatchCompletion {
             && self.outcome.get().is_none()
             && let Some(waker) = self.wakers.lock().get_mut(slot.0 as usize)
         {
-            // The slot is not reused, so each cancelled `flush` leaves 16 bytes here until the batch ends.
+            // The slot is not reused, so each cancelled `flush` leaves 16 bytes here until the
+            // batch ends.
             *waker = None;
         }
     }
@@ -212,13 +222,14 @@ impl Delivery {
         &self.completion
     }
 
-    /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a retry. A record that failed with 0
-    /// attempts is certainly not in the log.
+    /// How often the record was sent. 0 while it waits in the producer's queue. More than 1 after a
+    /// retry. A record that failed with 0 attempts is certainly not in the log.
     pub fn attempts(&self) -> u32 {
         self.current_batch().attempts.load(Ordering::Relaxed)
     }
 
-    /// Whether a broker may have written the record. False only if it was never sent, or if brokers have refused every attempt.
+    /// Whether a broker may have written the record. False only if it was never sent, or if brokers
+    /// have refused every attempt.
     pub fn maybe_written(&self) -> bool {
         self.current_batch().maybe_written()
     }
@@ -301,7 +312,9 @@ impl Future for Delivery {
                     return Poll::Ready(result);
                 }
             };
-            let Some((completion, index)) = next else { return Poll::Ready(Err(ProduceError::Closed)) };
+            let Some((completion, index)) = next else {
+                return Poll::Ready(Err(ProduceError::Closed));
+            };
             this.follow(completion, index);
         }
     }
@@ -348,7 +361,8 @@ impl fmt::Debug for Delivery {
     }
 }
 
-/// All batches that are queued or in flight, for `flush` (Kafka: `IncompleteBatches`). Limited by buffer.memory.
+/// All batches that are queued or in flight, for `flush` (Kafka: `IncompleteBatches`). Limited by
+/// buffer.memory.
 #[derive(Debug, Default)]
 pub(crate) struct IncompleteBatches {
     next: AtomicU64,
@@ -392,7 +406,8 @@ impl IncompleteBatches {
         }
     }
 
-    /// Sets the observer that is called when a batch has a result. Only the first call has an effect.
+    /// Sets the observer that is called when a batch has a result. Only the first call has an
+    /// effect.
     pub(crate) fn set_observer(&self, observer: Arc<dyn BatchObserver>) {
         // Ignore the error: a producer sets its observer once, before the first batch.
         let _ = self.observer.set(observer);
@@ -410,7 +425,8 @@ impl IncompleteBatches {
 
     /// The batches that are incomplete now, oldest first.
     pub(crate) fn snapshot(&self) -> Vec<Arc<BatchCompletion>> {
-        // A batch with a result may still be in the map. Leave it out, because its deliveries already have the result.
+        // A batch with a result may still be in the map. Leave it out, because its deliveries
+        // already have the result.
         let batches = self.batches.lock();
         batches.values().filter(|batch| batch.outcome.get().is_none()).cloned().collect()
     }
@@ -421,12 +437,14 @@ impl IncompleteBatches {
     }
 }
 
-/// Sets the result of a batch. If the batch is dropped without a result, its records fail, so that no [`Delivery`] waits forever.
+/// Sets the result of a batch. If the batch is dropped without a result, its records fail, so that
+/// no [`Delivery`] waits forever.
 #[derive(Debug)]
 pub(crate) struct Completer {
     completion: Arc<BatchCompletion>,
     incomplete: Arc<IncompleteBatches>,
-    /// Whether the batch is a piece of a split batch. Its records' deliveries may then still refer to the original batch's completion.
+    /// Whether the batch is a piece of a split batch. Its records' deliveries may then still refer
+    /// to the original batch's completion.
     is_piece: bool,
     pub(crate) sizes: OriginalSizes,
 }
@@ -444,11 +462,13 @@ impl Completer {
         &self.completion
     }
 
-    /// Creates the completion of a new batch that takes some of this batch's records. It keeps the number of attempts.
+    /// Creates the completion of a new batch that takes some of this batch's records. It keeps the
+    /// number of attempts.
     pub(crate) fn piece(&self) -> Self {
         let BatchCompletion { topic, attempts, .. } = &*self.completion;
         let attempts = attempts.load(Ordering::Relaxed);
-        let mut piece = self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
+        let mut piece =
+            self.incomplete.open_after(Arc::clone(topic), self.completion.partition(), attempts);
         piece.completion.set_maybe_written(self.completion.maybe_written());
         piece.is_piece = true;
         piece.sizes.largest_record = self.sizes.largest_record;
@@ -476,8 +496,10 @@ impl Completer {
                 error,
                 self.completion.maybe_written(),
             );
-            let partition =
-                TopicPartition::new(Arc::clone(&self.completion.topic), self.completion.partition());
+            let partition = TopicPartition::new(
+                Arc::clone(&self.completion.topic),
+                self.completion.partition(),
+            );
             self.incomplete.first_failure.lock().get_or_insert((partition, error.clone()));
             if let Some(metrics) = self.incomplete.metrics.get() {
                 let failed = (SensorId::RecordsFailed, self.completion.records() as f64);
@@ -497,15 +519,18 @@ impl Completer {
 
     /// Counts the records whose delivery was dropped before this failure.
     ///
-    /// This must run before the result is set. From then on, a caller on another thread can read its error and drop its delivery at any
-    /// moment, and would look like one that has never waited.
+    /// This must run before the result is set. From then on, a caller on another thread can read
+    /// its error and drop its delivery at any moment, and would look like one that has never
+    /// waited.
     #[cold]
     fn count_unseen(&self, error: &ProduceError) {
-        // Each delivery, this completer and `IncompleteBatches` hold a reference to the completion, so the number of references shows how
-        // many deliveries are left. A flush also holds one, and returns the error.
+        // Each delivery, this completer and `IncompleteBatches` hold a reference to the completion,
+        // so the number of references shows how many deliveries are left. A flush also holds one,
+        // and returns the error.
         let deliveries = Arc::strong_count(&self.completion).saturating_sub(2);
         let unseen = match self.completion.records() {
-            // A split batch references its pieces on behalf of its deliveries. It is dropped with the last delivery.
+            // A split batch references its pieces on behalf of its deliveries. It is dropped with
+            // the last delivery.
             _ if self.is_piece && deliveries > 0 => 0,
             records => records.saturating_sub(deliveries),
         };
@@ -563,8 +588,8 @@ impl CompletedBatch<'_> {
         self.completion.maybe_written()
     }
 
-    /// The results of its records, in order. The timestamp is −1 if the topic uses CreateTime, because the batch does not store
-    /// the timestamps of single records.
+    /// The results of its records, in order. The timestamp is −1 if the topic uses CreateTime,
+    /// because the batch does not store the timestamps of single records.
     pub fn outcomes(&self) -> impl Iterator<Item = Result<RecordMetadata, ProduceError>> + '_ {
         let records = self.completion.records.load(Ordering::Relaxed);
         (0..records).map(|index| self.completion.read(index, self.outcome, NO_TIMESTAMP))
@@ -590,7 +615,8 @@ impl AllComplete {
             let pieces = match batch.poll(&mut self.slot, cx) {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(Outcome::Split(pieces)) => {
-                    // A new batch may have several runs of records. Count it only for its first one.
+                    // A new batch may have several runs of records. Count it only for its first
+                    // one.
                     let batches = pieces.iter().rev().filter(|piece| piece.base == 0);
                     batches.map(|piece| Arc::clone(&piece.completion)).collect()
                 }

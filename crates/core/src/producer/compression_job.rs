@@ -1,4 +1,5 @@
-//! Compresses batches in a job, which can run on a separate thread so that the driver is not blocked.
+//! Compresses batches in a job, which can run on a separate thread so that the driver is not
+//! blocked.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -11,7 +12,8 @@ use super::open_batch::{AppendTimes, OpenBatch};
 use crate::cluster::NodeId;
 use crate::engine::Job;
 
-/// Batches that a thread compresses one after the other. They return together, because each return wakes the driver.
+/// Batches that a thread compresses one after the other. They return together, because each return
+/// wakes the driver.
 #[derive(Debug)]
 pub struct CompressionJob {
     /// The leader of the batches' partitions.
@@ -69,7 +71,12 @@ enum Stage {
 }
 
 impl BatchCompression {
-    pub(crate) fn new(queue: QueueId, batch: OpenBatch, codec: Compression, level: Option<i32>) -> Self {
+    pub(crate) fn new(
+        queue: QueueId,
+        batch: OpenBatch,
+        codec: Compression,
+        level: Option<i32>,
+    ) -> Self {
         let OpenBatch { builder, memory, completer, appended_at, .. } = batch;
         Self { queue, completer, appended_at, memory, codec, level, stage: Stage::Waiting(builder) }
     }
@@ -82,7 +89,8 @@ impl BatchCompression {
         }
     }
 
-    /// Estimates the time for compressing JSON. A small batch counts as 1 KiB, because the codec must reset its tables for each one.
+    /// Estimates the time for compressing JSON. A small batch counts as 1 KiB, because the codec
+    /// must reset its tables for each one.
     fn expected_time(&self) -> Duration {
         let micros_per_kib = match self.codec {
             Compression::None | Compression::Lz4 | Compression::Snappy => 4,
@@ -99,10 +107,13 @@ impl BatchCompression {
             Stage::Waiting(builder) => {
                 let mut result = builder.compress(self.codec, self.level, Vec::new());
                 match &mut result {
-                    // If compression does not make the batch smaller, send it uncompressed, like librdkafka. Each batch states its own
-                    // codec.
-                    Ok(batch) if batch.len() >= builder.len() => *batch = builder.clone().uncompressed(),
-                    // Free the unused capacity, because only the compressed size stays reserved, and the batch may wait a long time.
+                    // If compression does not make the batch smaller, send it uncompressed, like
+                    // librdkafka. Each batch states its own codec.
+                    Ok(batch) if batch.len() >= builder.len() => {
+                        *batch = builder.clone().uncompressed()
+                    }
+                    // Free the unused capacity, because only the compressed size stays reserved,
+                    // and the batch may wait a long time.
                     Ok(batch) => batch.shrink_to_fit(),
                     Err(_) => {}
                 }
@@ -163,13 +174,16 @@ mod tests {
     #[test]
     fn batch_that_does_not_get_smaller_goes_uncompressed() {
         let pool = Arc::new(BufferPool::new(1 << 20, 1 << 20));
-        for (value, codec) in [(&b"tiny"[..], Compression::None), (&[b'x'; 1000], Compression::Zstd)] {
+        for (value, codec) in
+            [(&b"tiny"[..], Compression::None), (&[b'x'; 1000], Compression::Zstd)]
+        {
             let memory = pool.try_reserve(16 << 10, QueueId(0)).expect("free");
             let completer = Arc::<IncompleteBatches>::default().open("t".into(), 0);
             let mut batch = OpenBatch::new(memory, &pool, completer, Instant::ORIGIN);
             batch.builder.append(0, None, Some(value), &[]);
             let size = batch.builder.len();
-            let (_, _, result) = BatchCompression::new(QueueId(0), batch, Compression::Zstd, None).finish();
+            let (_, _, result) =
+                BatchCompression::new(QueueId(0), batch, Compression::Zstd, None).finish();
             let (batch, memory) = result.expect("a known level");
             assert_eq!(batch.compression(), codec);
             assert!(batch.len() <= size && memory.bytes() <= size, "{} bytes", batch.len());

@@ -9,7 +9,8 @@ use super::transaction::{MarkerWatch, TransactionHandle, TransactionManager};
 use super::unseen_failures::UnseenFailuresLog;
 use super::write_check::{WriteCheck, WriteCheckManager};
 use super::{
-    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered, producer_metrics,
+    Append, AppendError, Flush, RecordAccumulator, Reservation, Sender, Undelivered,
+    producer_metrics,
 };
 use crate::client::{CallQueue, ClientEngine, ClientHandle, Pending};
 use crate::cluster::TopicInfo;
@@ -81,8 +82,8 @@ impl ProducerShared {
         self.accumulator.flush()
     }
 
-    /// Asks the brokers whether a topic exists and may be written, and lets them create it on demand. The result is an error only if they
-    /// have said no, or if the producer has ended.
+    /// Asks the brokers whether a topic exists and may be written, and lets them create it on
+    /// demand. The result is an error only if they have said no, or if the producer has ended.
     pub fn check_writable(&self, topic: &Arc<str>) -> Pending<()> {
         self.write_checks.submit(|slot| Some(WriteCheck::new(Arc::clone(topic), slot)))
     }
@@ -92,8 +93,8 @@ impl ProducerShared {
         self.accumulator.unseen_failures().unread()
     }
 
-    /// Rejects new records. The driver sends the queued ones until `deadline`, then fails the rest and stops. It aborts an open
-    /// transaction.
+    /// Rejects new records. The driver sends the queued ones until `deadline`, then fails the rest
+    /// and stops. It aborts an open transaction.
     pub fn begin_close(&self, deadline: Instant) {
         self.accumulator.refuse(AppendError::Closed);
         self.write_checks.close();
@@ -113,13 +114,15 @@ impl ProducerShared {
 pub type ProducerEngine = ClientEngine<ProducerState>;
 
 impl ProducerEngine {
-    /// Creates a producer. The caller must have validated `config`. `seed` determines all random decisions.
+    /// Creates a producer. The caller must have validated `config`. `seed` determines all random
+    /// decisions.
     pub fn new(config: ProducerConfig, seed: u64, now: Instant) -> (Self, Arc<ProducerShared>) {
         let topics = MetadataTopics::Wanted;
         let (mut engine, client) =
             Self::without_managers(&config.client, topics, ProducerState::new(&config), seed, now);
         engine.set_awaits_removed_brokers(config.awaits_removed_brokers());
-        let accumulator = Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
+        let accumulator =
+            Arc::new(RecordAccumulator::new(&config, Arc::clone(client.signal()), seed));
         if config.partitioner_round_robin {
             accumulator.set_policy(PartitionPolicy::RoundRobin);
         } else if config.partitioner_rack_aware {
@@ -136,7 +139,11 @@ impl ProducerEngine {
         let engine = engine.with(Sender::new(&config, Arc::clone(&accumulator)));
         let engine = match &transactions {
             Some(handle) => engine
-                .with(TransactionManager::new(&config, Arc::clone(handle), Arc::clone(&accumulator)))
+                .with(TransactionManager::new(
+                    &config,
+                    Arc::clone(handle),
+                    Arc::clone(&accumulator),
+                ))
                 .with(MarkerWatch::new(Arc::clone(&accumulator))),
             // Without transactions, no commit reports the failed records, so log them.
             None => engine.with(UnseenFailuresLog(Arc::clone(accumulator.unseen_failures()))),
@@ -145,14 +152,18 @@ impl ProducerEngine {
         let may_create_topics = config.client.allow_auto_create_topics.unwrap_or(true);
         let engine = engine.with(WriteCheckManager::new(new_checks, may_create_topics));
         accumulator.set_metrics(client.metrics());
-        client
-            .metrics()
-            .lock()
-            .describe_client("transactional_id", config.transactional_id.as_deref().unwrap_or_default());
+        client.metrics().lock().describe_client(
+            "transactional_id",
+            config.transactional_id.as_deref().unwrap_or_default(),
+        );
         let (pool, metadata) = (Arc::clone(accumulator.pool()), client.metadata().clone());
-        let engine = engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
-            producer_metrics::probe(&pool, &metadata, sensors);
-        });
-        (engine, Arc::new(ProducerShared { config, accumulator, client, transactions, write_checks }))
+        let engine =
+            engine.with_metrics(MetricsRole::Producer, &config.client, seed, move |sensors| {
+                producer_metrics::probe(&pool, &metadata, sensors);
+            });
+        (
+            engine,
+            Arc::new(ProducerShared { config, accumulator, client, transactions, write_checks }),
+        )
     }
 }

@@ -14,9 +14,11 @@ use crate::error::{Error, ErrorKind};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppendError {
-    /// The record is too large for the configuration (Kafka: `RecordTooLargeException`). An error of the caller.
+    /// The record is too large for the configuration (Kafka: `RecordTooLargeException`). An error
+    /// of the caller.
     #[error(
-        "a record of {size} bytes is larger than `{setting}` ({limit} bytes): send smaller records, or raise `{setting}`"
+        "a record of {size} bytes is larger than `{setting}` ({limit} bytes): send smaller \
+         records, or raise `{setting}`"
     )]
     RecordTooLarge {
         /// The maximum size of the record in a batch, header included, in bytes.
@@ -26,8 +28,11 @@ pub enum AppendError {
         /// The setting with the limit.
         setting: &'static str,
     },
-    /// The partition does not exist. An error of the caller, unless the topic was deleted and recreated with fewer partitions.
-    #[error("partition {partition} of topic {topic} does not exist: valid partitions are [0, {count})")]
+    /// The partition does not exist. An error of the caller, unless the topic was deleted and
+    /// recreated with fewer partitions.
+    #[error(
+        "partition {partition} of topic {topic} does not exist: valid partitions are [0, {count})"
+    )]
     UnknownPartition {
         /// The topic.
         topic: Arc<str>,
@@ -39,10 +44,11 @@ pub enum AppendError {
     /// The record's timestamp is negative. An error of the caller.
     #[error("a record's timestamp is {0} ms, but it must not be negative")]
     NegativeTimestamp(i64),
-    /// No memory was free within max.block.ms (Kafka: `BufferExhaustedException`). The brokers are slower than the producer.
+    /// No memory was free within max.block.ms (Kafka: `BufferExhaustedException`). The brokers are
+    /// slower than the producer.
     #[error(
-        "the buffer is full: could not allocate {needed} of the {total} bytes of `buffer.memory` within \
-         {waited:?}; the brokers are slower than the producer"
+        "the buffer is full: could not allocate {needed} of the {total} bytes of `buffer.memory` \
+         within {waited:?}; the brokers are slower than the producer"
     )]
     BufferFull {
         /// The requested bytes.
@@ -52,10 +58,12 @@ pub enum AppendError {
         /// The duration of the wait.
         waited: Duration,
     },
-    /// A broker does not respond, and the memory for such brokers is full. No memory was free within max.block.ms.
+    /// A broker does not respond, and the memory for such brokers is full. No memory was free
+    /// within max.block.ms.
     #[error(
         "{reason}, and the memory for records to such brokers is full ({share} bytes, \
-         `milena.unavailable.partitions.memory.percent` of `buffer.memory`); the record waited {waited:?} for {needed} bytes"
+         `milena.unavailable.partitions.memory.percent` of `buffer.memory`); the record waited \
+         {waited:?} for {needed} bytes"
     )]
     UnavailableMemoryFull {
         /// Which broker does not respond.
@@ -95,7 +103,8 @@ impl From<AppendError> for Error {
     }
 }
 
-/// Classifies an error in a batch that this client has built. Only an invalid compression level can be caused by the application.
+/// Classifies an error in a batch that this client has built. Only an invalid compression level can
+/// be caused by the application.
 pub(crate) fn encoding_error_kind(error: &RecordsError) -> ErrorKind {
     match error {
         RecordsError::Level { .. } => ErrorKind::Config,
@@ -103,7 +112,8 @@ pub(crate) fn encoding_error_kind(error: &RecordsError) -> ErrorKind {
     }
 }
 
-/// The reason why a queued record was not delivered. Cheap to clone, because every record of a batch gets a copy.
+/// The reason why a queued record was not delivered. Cheap to clone, because every record of a
+/// batch gets a copy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProduceError {
@@ -131,9 +141,13 @@ pub enum ProduceError {
         /// The broker's message for the record.
         message: Arc<str>,
     },
-    /// The broker has rejected the batch because of another record (KIP-467). This record is valid, but the producer could not send it again:
-    /// it is part of a transaction, `retries` is used up, or an earlier attempt may have written it.
-    #[error("{topic}-{partition}: another record of the same batch was refused ({code}); this one is valid")]
+    /// The broker has rejected the batch because of another record (KIP-467). This record is valid,
+    /// but the producer could not send it again: it is part of a transaction, `retries` is used up,
+    /// or an earlier attempt may have written it.
+    #[error(
+        "{topic}-{partition}: another record of the same batch was refused ({code}); this one is \
+         valid"
+    )]
     BatchMate {
         /// The topic.
         topic: Arc<str>,
@@ -154,9 +168,11 @@ pub enum ProduceError {
         /// The last error.
         cause: Option<Arc<str>>,
     },
-    /// The topic was deleted and recreated without this partition. The former topic may have had the record.
+    /// The topic was deleted and recreated without this partition. The former topic may have had
+    /// the record.
     #[error(
-        "{topic}-{partition}: the partition no longer exists: the topic was deleted and recreated with the partitions [0, {count})"
+        "{topic}-{partition}: the partition no longer exists: the topic was deleted and recreated \
+         with the partitions [0, {count})"
     )]
     PartitionDeleted {
         /// The topic.
@@ -168,7 +184,8 @@ pub enum ProduceError {
     },
     /// transaction.timeout.ms has passed.
     #[error(
-        "{topic}-{partition}: timed out after `transaction.timeout.ms` ({timeout:?}) waiting for {waited_for}"
+        "{topic}-{partition}: timed out after `transaction.timeout.ms` ({timeout:?}) waiting for \
+         {waited_for}"
     )]
     TransactionTimedOut {
         /// The topic.
@@ -203,7 +220,8 @@ pub enum ProduceError {
         /// The error.
         cause: Arc<str>,
     },
-    /// The records could not be compressed or split, for example because the compression level is invalid.
+    /// The records could not be compressed or split, for example because the compression level is
+    /// invalid.
     #[error("{topic}-{partition}: {cause}")]
     Encoding {
         /// The topic.
@@ -215,7 +233,8 @@ pub enum ProduceError {
         /// `Config` if the codec does not support the compression level, and otherwise `Bug`.
         kind: ErrorKind,
     },
-    /// The whole producer has failed: it is not authorized or fenced, or the broker does not support idempotence.
+    /// The whole producer has failed: it is not authorized or fenced, or the broker does not
+    /// support idempotence.
     #[error("{cause}")]
     Fatal {
         /// The broker's error, if there is one.
@@ -233,10 +252,12 @@ pub enum ProduceError {
         /// The failure at one of the brokers.
         failure: AuthenticationFailure,
     },
-    /// The producer's driver has panicked. If the record was in flight, the broker may have written it.
+    /// The producer's driver has panicked. If the record was in flight, the broker may have written
+    /// it.
     #[error("{}", DRIVER_LOST)]
     DriverLost,
-    /// The producer was closed before the record was acknowledged. If the record was in flight, the broker may have written it.
+    /// The producer was closed before the record was acknowledged. If the record was in flight, the
+    /// broker may have written it.
     #[error("the producer was closed before this record was acknowledged")]
     Closed,
 }
@@ -245,9 +266,9 @@ impl ProduceError {
     /// The broker's error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Refused { code, .. } | Self::InvalidRecord { code, .. } | Self::BatchMate { code, .. } => {
-                Some(*code)
-            }
+            Self::Refused { code, .. }
+            | Self::InvalidRecord { code, .. }
+            | Self::BatchMate { code, .. } => Some(*code),
             Self::Fatal { code, .. } => *code,
             Self::Authentication { failure, .. } => failure.code,
             Self::TimedOut { .. }
@@ -277,16 +298,19 @@ impl ProduceError {
             Self::Authentication { .. } => ErrorKind::NotAuthenticated,
             Self::Closed => ErrorKind::Closed,
             Self::TransactionAborted | Self::TransactionTimedOut { .. } => ErrorKind::Aborted,
-            // The broker and the client have no common version, or the broker does not support idempotence.
+            // The broker and the client have no common version, or the broker does not support
+            // idempotence.
             Self::Unusable { .. } | Self::Fatal { code: None, .. } => ErrorKind::Unsupported,
         }
     }
 
-    /// Whether it makes sense to send the record again. If the result is unknown, this may write it twice.
+    /// Whether it makes sense to send the record again. If the result is unknown, this may write it
+    /// twice.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_retriable(),
-            // A retry can succeed, because the partitioner then chooses among the partitions of the new topic.
+            // A retry can succeed, because the partitioner then chooses among the partitions of the
+            // new topic.
             Self::PartitionDeleted { .. } => true,
             Self::BatchMate { .. }
             | Self::TimedOut { .. }
@@ -325,7 +349,9 @@ impl Error {
             | ProduceError::Disconnected { topic, partition, .. }
             | ProduceError::Authentication { topic, partition, .. }
             | ProduceError::Unusable { topic, partition, .. }
-            | ProduceError::Encoding { topic, partition, .. } => error.in_partition(topic, *partition),
+            | ProduceError::Encoding { topic, partition, .. } => {
+                error.in_partition(topic, *partition)
+            }
             _ => error,
         }
     }

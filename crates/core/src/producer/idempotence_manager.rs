@@ -1,4 +1,5 @@
-//! Gets the producer id of an idempotent producer without transactions (KIP-98). Kafka: a part of `TransactionManager`.
+//! Gets the producer id of an idempotent producer without transactions (KIP-98). Kafka: a part of
+//! `TransactionManager`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use crate::metadata::MetadataChange;
 use crate::network::{ConnectionState, NodeId, NodeStateChange, RequestFailure, RequestToken};
 use crate::time::Instant;
 
-/// If a broker does not respond within this time, the client asks another one too, so that a silent broker does not delay the first record
-/// (behaviour unhealthy_35). Unused producer ids do no harm.
+/// If a broker does not respond within this time, the client asks another one too, so that a silent
+/// broker does not delay the first record (behaviour unhealthy_35). Unused producer ids do no harm.
 const ASK_ANOTHER_AFTER: Duration = Duration::from_millis(500);
 
 /// Requests a producer id from any broker when [`ProducerState`] has none.
@@ -25,16 +26,18 @@ pub(crate) struct IdempotenceManager {
     request: Option<RequestToken>,
     /// The cluster that the producer id is from.
     cluster_id: Option<Arc<str>>,
-    /// Whether the request was submitted before the first metadata. Then no handshake checks the cluster of a bootstrap address.
+    /// Whether the request was submitted before the first metadata. Then no handshake checks the
+    /// cluster of a bootstrap address.
     is_early: bool,
     /// The bootstrap address that has returned the producer id, until its cluster is known.
     unconfirmed_source: Option<NodeId>,
 }
 
 impl IdempotenceManager {
-    /// Keeps an early producer id only if the first metadata comes on the same connection. Otherwise the id could come from a different
-    /// cluster. Our cluster may have given the same id to another producer, and its leaders would acknowledge our batches as duplicates
-    /// without writing them (behaviour metadata_70).
+    /// Keeps an early producer id only if the first metadata comes on the same connection.
+    /// Otherwise the id could come from a different cluster. Our cluster may have given the same id
+    /// to another producer, and its leaders would acknowledge our batches as duplicates without
+    /// writing them (behaviour metadata_70).
     fn confirm_source(&mut self, turn: &mut Turn<'_, ProducerState>) {
         let Some(source) = self.unconfirmed_source else { return };
         let is_same_cluster = match turn.client.metadata.first_source() {
@@ -74,8 +77,8 @@ impl RequestManager<ProducerState> for IdempotenceManager {
         Instant::FAR_FUTURE
     }
 
-    /// Requests a new producer id after a switch of clusters, because the new cluster may give our old id to another producer
-    /// (behaviour metadata_62).
+    /// Requests a new producer id after a switch of clusters, because the new cluster may give our
+    /// old id to another producer (behaviour metadata_62).
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut Turn<'_, ProducerState>) {
         self.confirm_source(turn);
         let Some(id) = turn.client.metadata.cluster().expected_id() else { return };
@@ -91,7 +94,9 @@ impl RequestManager<ProducerState> for IdempotenceManager {
     fn handle_completion(&mut self, completion: Completion, turn: &mut Turn<'_, ProducerState>) {
         let response = match turn.client.decode::<InitProducerIdRequest>(&completion, turn.now) {
             Ok(response) => response,
-            Err(failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_))) => {
+            Err(
+                failure @ (RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_)),
+            ) => {
                 return turn.state.fail(no_idempotence(&failure));
             }
             Err(failure) => return turn.client.retry_failed(completion, &failure, turn.now),
@@ -109,13 +114,15 @@ impl RequestManager<ProducerState> for IdempotenceManager {
             code if code.is_retriable() || code == ErrorCode::UNKNOWN_SERVER_ERROR => {
                 turn.client.retry(completion, code, turn.now);
             }
-            // The permission may be granted later, so only the queued records fail (behaviour idempotence_35).
+            // The permission may be granted later, so only the queued records fail (behaviour
+            // idempotence_35).
             code @ ErrorCode::CLUSTER_AUTHORIZATION_FAILED => {
                 (turn.state.is_identity_refused, turn.poll_again) = (true, true);
                 turn.client.retry(completion, code, turn.now);
             }
             code => {
-                let cause = format!("the broker returned no producer id: {code}: {}", code.message());
+                let cause =
+                    format!("the broker returned no producer id: {code}: {}", code.message());
                 turn.state.fail(ProduceError::Fatal { code: Some(code), cause: cause.into() });
             }
         }
@@ -123,12 +130,14 @@ impl RequestManager<ProducerState> for IdempotenceManager {
 }
 
 /// The text for CLUSTER_AUTHORIZATION_FAILED, with the possible solutions.
-pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this client's principal \
-    IDEMPOTENT_WRITE on the cluster, or WRITE on the topics with brokers from 2.8 on, or set `enable.idempotence=false`";
+pub(crate) const NOT_AUTHORIZED: &str = "not authorized to produce idempotently: grant this client's principal IDEMPOTENT_WRITE on \
+    the cluster, or WRITE on the topics with brokers from 2.8 on, or set \
+    `enable.idempotence=false`";
 
 fn no_idempotence(failure: &RequestFailure) -> ProduceError {
     let cause = format!(
-        "this cluster does not support idempotent producers ({failure}): set `enable.idempotence=false`"
+        "this cluster does not support idempotent producers ({failure}): set \
+         `enable.idempotence=false`"
     );
     ProduceError::Fatal { code: None, cause: cause.into() }
 }

@@ -1,10 +1,12 @@
 //! The producer: queues records, sends them in batches, and retries.
 //!
-//! On the caller's thread, [`RecordAccumulator::append`] encodes a record into the open batch of its partition, and
-//! returns a [`Delivery`]. On the driver's thread, the [`Sender`] takes batches that are ready, assigns sequence
-//! numbers, sends and retries them, and sets the result of each [`Delivery`].
+//! On the caller's thread, [`RecordAccumulator::append`] encodes a record into the open batch of
+//! its partition, and returns a [`Delivery`]. On the driver's thread, the [`Sender`] takes batches
+//! that are ready, assigns sequence numbers, sends and retries them, and sets the result of each
+//! [`Delivery`].
 //!
-//! To learn whether a record is written once, twice or never, start with `batch_state.rs`, which has that whole decision.
+//! To learn whether a record is written once, twice or never, start with `batch_state.rs`, which
+//! has that whole decision.
 
 mod arrivals;
 mod batch_state;

@@ -1,14 +1,19 @@
 //! [`OpenBatch`]: a batch that was never sent, and how it is cut into smaller ones.
 //!
-//! Each record has its own delivery.timeout.ms, but the records of a batch share one result. Suppose that the timeout is 10 s, and that 50
-//! small records arrive in each second of an outage of 11 s. Hundreds of them fit into one batch. Java's producer counts from the first,
-//! so the youngest fails after a few milliseconds. Counting from the last would instead keep the oldest for 20 s.
+//! Each record has its own delivery.timeout.ms, but the records of a batch share one result.
+//! Suppose that the timeout is 10 s, and that 50 small records arrive in each second of an outage
+//! of 11 s. Hundreds of them fit into one batch. Java's producer counts from the first, so the
+//! youngest fails after a few milliseconds. Counting from the last would instead keep the oldest
+//! for 20 s.
 //!
-//! So the Sender puts an [`AgeMark`] into a waiting batch after each 1 % of the timeout. When the records before the first mark have
-//! expired, it cuts them off and fails them, and the others stay together as one batch. It would be simpler to close each batch after that
-//! 1 %. But a request carries only one batch of a partition, so a slow or throttled leader would never catch up with such small batches.
+//! So the Sender puts an [`AgeMark`] into a waiting batch after each 1 % of the timeout. When the
+//! records before the first mark have expired, it cuts them off and fails them, and the others stay
+//! together as one batch. It would be simpler to close each batch after that 1 %. But a request
+//! carries only one batch of a partition, so a slow or throttled leader would never catch up with
+//! such small batches.
 //!
-//! A batch that was sent cannot be cut any more, because a broker may have written it. Its timeout counts from its last record.
+//! A batch that was sent cannot be cut any more, because a broker may have written it. Its timeout
+//! counts from its last record.
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,7 +33,8 @@ use crate::time::Instant;
 pub(crate) struct AppendTimes {
     /// linger.ms counts from here.
     pub(crate) first: Instant,
-    /// delivery.timeout.ms counts from here, so that no record fails before its own timeout. See [`OpenBatch::note_appends`].
+    /// delivery.timeout.ms counts from here, so that no record fails before its own timeout. See
+    /// [`OpenBatch::note_appends`].
     pub(crate) last: Instant,
 }
 
@@ -40,9 +46,10 @@ impl AppendTimes {
 
 /// Timestamps the records of an open batch under the lock of its queue.
 ///
-/// This is the only clock that the core reads itself, because no time that was read before the lock is right. Suppose that the Sender's
-/// turn begins at 1,000 ms, and that its thread then loses the CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would
-/// expire 40 ms early. The default has no clock, which is right in virtual time.
+/// This is the only clock that the core reads itself, because no time that was read before the lock
+/// is right. Suppose that the Sender's turn begins at 1,000 ms, and that its thread then loses the
+/// CPU for 50 ms. A record from 1,040 ms would be dated 1,000 ms, and would expire 40 ms early. The
+/// default has no clock, which is right in virtual time.
 #[derive(Clone, Default)]
 pub(super) struct AppendClock(pub(super) Option<Arc<dyn Fn() -> Instant + Send + Sync>>);
 
@@ -62,8 +69,8 @@ struct AgeMark {
 /// Where to cut a batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cut {
-    /// Cut into pieces for a broker with this limit. The first two pieces stay within the limit, and later ones double in size, because the
-    /// limit is expected to grow.
+    /// Cut into pieces for a broker with this limit. The first two pieces stay within the limit,
+    /// and later ones double in size, because the limit is expected to grow.
     BySize(BatchLimit),
     /// Cut after this number of records.
     After(u32),
@@ -84,7 +91,12 @@ pub(crate) struct OpenBatch {
 
 impl OpenBatch {
     /// Creates an empty batch. Its buffer has the size of the reserved memory.
-    pub(crate) fn new(memory: Reservation, pool: &BufferPool, completer: Completer, now: Instant) -> Self {
+    pub(crate) fn new(
+        memory: Reservation,
+        pool: &BufferPool,
+        completer: Completer,
+        now: Instant,
+    ) -> Self {
         let mut builder = BatchBuilder::new(pool.buffer(memory.bytes()));
         builder.reserve_to(memory.bytes());
         Self {
@@ -97,10 +109,12 @@ impl OpenBatch {
         }
     }
 
-    /// Records the current time as the append time of all records that were appended since the last call.
+    /// Records the current time as the append time of all records that were appended since the last
+    /// call.
     ///
-    /// An append to an open batch reads no clock, because that would cost about as much as the append itself. Instead, the Sender calls
-    /// this regularly, and so does the code that closes or takes the batch. A record can thus seem a little younger than it is.
+    /// An append to an open batch reads no clock, because that would cost about as much as the
+    /// append itself. Instead, the Sender calls this regularly, and so does the code that closes or
+    /// takes the batch. A record can thus seem a little younger than it is.
     pub(super) fn note_appends(&mut self, clock: &AppendClock, now: Instant) {
         if self.builder.record_count() > self.timed_records {
             self.timed_records = self.builder.record_count();
@@ -111,8 +125,11 @@ impl OpenBatch {
 
     /// Puts a mark behind the current records, unless the previous mark is younger than `spacing`.
     pub(super) fn mark_age(&mut self, spacing: Duration, now: Instant) {
-        let previous =
-            self.marks.last().copied().unwrap_or(AgeMark { records: 0, at: self.appended_at.first });
+        let previous = self
+            .marks
+            .last()
+            .copied()
+            .unwrap_or(AgeMark { records: 0, at: self.appended_at.first });
         if self.timed_records > previous.records && now >= previous.at + spacing {
             self.marks.push(AgeMark { records: self.timed_records, at: self.appended_at.last });
         }
@@ -120,17 +137,21 @@ impl OpenBatch {
 
     /// Returns a time at which the first `records` records had been appended.
     pub(super) fn appended_by(&self, records: u32) -> Instant {
-        self.marks.iter().find(|mark| mark.records >= records).map_or(self.appended_at.last, |mark| mark.at)
+        self.marks
+            .iter()
+            .find(|mark| mark.records >= records)
+            .map_or(self.appended_at.last, |mark| mark.at)
     }
 
-    /// Returns the cut that separates the oldest records from the others. None if all have about the same age.
+    /// Returns the cut that separates the oldest records from the others. None if all have about
+    /// the same age.
     pub(super) fn cut_by_age(&self) -> Option<Cut> {
         let oldest = self.marks.first()?.records;
         (oldest < self.builder.record_count()).then_some(Cut::After(oldest))
     }
 
-    /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves the same amount of memory.
-    /// Returns false if there is not enough memory.
+    /// Grows the buffer to at least `needed` bytes, and at least to twice its size, and reserves
+    /// the same amount of memory. Returns false if there is not enough memory.
     pub(super) fn grow(&mut self, needed: usize, max_batch: usize) -> bool {
         let bytes = (self.memory.bytes() * 2).min(max_batch).max(needed);
         let Some(buffer) = self.memory.grow_batch_to(bytes) else { return false };
@@ -142,8 +163,8 @@ impl OpenBatch {
         true
     }
 
-    /// Shrinks the buffer if the batch fills at most a quarter of it, and returns the unused memory. Drop that without holding a lock,
-    /// because it wakes the callers that wait for memory.
+    /// Shrinks the buffer if the batch fills at most a quarter of it, and returns the unused
+    /// memory. Drop that without holding a lock, because it wakes the callers that wait for memory.
     pub(super) fn take_unused_memory(&mut self) -> Option<Reservation> {
         if self.builder.len() * 4 > self.memory.bytes() {
             return None;
@@ -168,8 +189,11 @@ impl OpenBatch {
             let timed_records = builder.record_count();
             let end = first + timed_records;
             let appended_at = AppendTimes { last: self.appended_by(end), ..self.appended_at };
-            let inner_marks = self.marks.iter().filter(|mark| first < mark.records && mark.records < end);
-            let marks = inner_marks.map(|mark| AgeMark { records: mark.records - first, ..*mark }).collect();
+            let inner_marks =
+                self.marks.iter().filter(|mark| first < mark.records && mark.records < end);
+            let marks = inner_marks
+                .map(|mark| AgeMark { records: mark.records - first, ..*mark })
+                .collect();
             batches.push(Self { builder, memory, completer, appended_at, timed_records, marks });
             first = end;
         }
@@ -189,7 +213,8 @@ impl OpenBatch {
         let mut size = limit.bytes;
         for (index, record) in (0..).zip(self.decode()?.records(usize::MAX)?) {
             let record = record?;
-            let has_room = parts.last().is_some_and(|last| last.len() + last.size_of(&record) <= size);
+            let has_room =
+                parts.last().is_some_and(|last| last.len() + last.size_of(&record) <= size);
             if !has_room || boundary == Some(index) {
                 if parts.len() >= 2 {
                     size = size.saturating_mul(2).min(limit.expected_bytes);

@@ -17,15 +17,15 @@ use crate::record::Record;
 use crate::sync::{AtomicBool, AtomicU64, AtomicUsize, Mutex, MutexGuard, Ordering};
 use crate::time::Instant;
 
-/// How long the batches of a partition stay smaller after a MESSAGE_TOO_LARGE. Then full-size batches are tried again, at
-/// the cost of one refused request.
+/// How long the batches of a partition stay smaller after a MESSAGE_TOO_LARGE. Then full-size
+/// batches are tried again, at the cost of one refused request.
 const LOWERED_FOR: Duration = Duration::from_mins(5);
 
 /// One partition's queue.
 ///
-/// The driver holds the lock only to take a batch; it writes the header, computes the CRC and compresses later. In
-/// each turn it reads the age and fill state from `hints`, without the lock. `hints` has its own cache line, and
-/// changes per batch, not per record.
+/// The driver holds the lock only to take a batch; it writes the header, computes the CRC and
+/// compresses later. In each turn it reads the age and fill state from `hints`, without the lock.
+/// `hints` has its own cache line, and changes per batch, not per record.
 #[repr(align(128))]
 pub(crate) struct PartitionQueue {
     state: Mutex<QueueState>,
@@ -49,12 +49,13 @@ struct Hints {
     oldest: AtomicU64,
     /// Whether the oldest batch has reached batch.size, or accepts no more records.
     full: AtomicBool,
-    /// The batch size at which to wake the Sender. The Sender sets it: larger while the partition's broker is
-    /// busy.
+    /// The batch size at which to wake the Sender. The Sender sets it: larger while the partition's
+    /// broker is busy.
     wake_size: AtomicUsize,
     /// Whether a caller waits for the open batch, and has asked that it does not linger.
     is_awaited: AtomicBool,
-    /// Whether an awaited batch would have to wait for its broker anyway, so that it need not wake the Sender. The Sender sets it.
+    /// Whether an awaited batch would have to wait for its broker anyway, so that it need not wake
+    /// the Sender. The Sender sets it.
     is_leader_busy: AtomicBool,
 }
 
@@ -71,8 +72,8 @@ pub(crate) struct QueueState {
     pub(crate) max_batch: usize,
     /// When a lower `max_batch` ends, because the topic's max.message.bytes may have been raised.
     lowered_until: Instant,
-    /// Whether the queue is in the Sender's set of active queues, or in the list that the Sender will take
-    /// next.
+    /// Whether the queue is in the Sender's set of active queues, or in the list that the Sender
+    /// will take next.
     listed: bool,
     /// Whether the open batch is young enough to grow beyond batch.size.
     can_grow: bool,
@@ -85,14 +86,17 @@ impl QueueState {
         self.full.front().or(self.open.as_ref())
     }
 
-    /// Returns the size of the buffer that the next batch should start with: twice the last closed batch that is still queued.
+    /// Returns the size of the buffer that the next batch should start with: twice the last closed
+    /// batch that is still queued.
     ///
-    /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is full, and that the next batch would accept
-    /// any free memory. A batch of 1 KiB is closed, and its acknowledgement frees just enough for another one. Soon all memory would be in
-    /// tiny batches. A broker needs almost as long for these as for large ones, so the buffer would never empty again (behaviour
-    /// accumulator_74).
+    /// A batch is also closed when it cannot get a larger buffer. Suppose that buffer.memory is
+    /// full, and that the next batch would accept any free memory. A batch of 1 KiB is closed, and
+    /// its acknowledgement frees just enough for another one. Soon all memory would be in tiny
+    /// batches. A broker needs almost as long for these as for large ones, so the buffer would
+    /// never empty again (behaviour accumulator_74).
     ///
-    /// If the last batch has more than half the maximum size, any buffer will do. Reserving more would only fill the memory earlier.
+    /// If the last batch has more than half the maximum size, any buffer will do. Reserving more
+    /// would only fill the memory earlier.
     pub(crate) fn wanted_buffer(&self) -> usize {
         let doubled = self.full.back().map_or(0, |closed| closed.builder.len() * 2);
         if doubled <= self.max_batch { doubled } else { 0 }
@@ -167,7 +171,8 @@ impl PartitionQueue {
         state
     }
 
-    /// Adds a new batch at the end. Returns whether the caller must add the queue to the Sender's list.
+    /// Adds a new batch at the end. Returns whether the caller must add the queue to the Sender's
+    /// list.
     pub(crate) fn open(&self, state: &mut QueueState, batch: OpenBatch) -> bool {
         if state.open.is_none() && state.full.is_empty() {
             self.hints.oldest.store(batch.appended_at.first.as_nanos(), Ordering::Relaxed);
@@ -201,7 +206,8 @@ impl PartitionQueue {
         timestamp: i64,
         needed: usize,
     ) -> Option<Appended> {
-        let max_batch = if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
+        let max_batch =
+            if state.can_grow { state.max_batch } else { state.max_batch.min(self.batch_size) };
         let batch = state.open.as_mut()?;
         let before = batch.builder.len();
         // The first record of a batch always fits, because the batch was created for its size.
@@ -217,7 +223,9 @@ impl PartitionQueue {
         let Record { key, value, headers, .. } = *record;
         let index = match record.forwarded_headers {
             None => batch.builder.append(timestamp, key, value, headers),
-            Some(forwarded) => batch.builder.append_forwarding(timestamp, key, value, forwarded, headers),
+            Some(forwarded) => {
+                batch.builder.append_forwarding(timestamp, key, value, forwarded, headers)
+            }
         };
         let after = batch.builder.len();
         let sizes = &mut batch.completer.sizes;
@@ -226,8 +234,8 @@ impl PartitionQueue {
         let mut wake_size = self.hints.wake_size.load(Ordering::Relaxed);
         let is_at_limit = self.is_at_limit(batch, state.max_batch);
         if crossed(self.batch_size) || is_at_limit {
-            // Sequentially consistent: either the Sender sees the full batch, or this thread sees the new wake size.
-            // See `set_wake_size`.
+            // Sequentially consistent: either the Sender sees the full batch, or this thread sees
+            // the new wake size. See `set_wake_size`.
             self.hints.full.swap(true, Ordering::SeqCst);
             wake_size = self.hints.wake_size.load(Ordering::SeqCst);
         }
@@ -235,7 +243,8 @@ impl PartitionQueue {
         Some(Appended { index, bytes: after - before, became_ready })
     }
 
-    /// Whether no further record fits into the batch. It then has no reason to wait for linger.ms (behaviour accumulator_70).
+    /// Whether no further record fits into the batch. It then has no reason to wait for linger.ms
+    /// (behaviour accumulator_70).
     #[inline]
     fn is_at_limit(&self, batch: &OpenBatch, max_batch: usize) -> bool {
         batch.builder.record_count() >= self.max_records || batch.builder.len() >= max_batch
@@ -258,25 +267,28 @@ impl PartitionQueue {
         self.hints.full.load(Ordering::SeqCst)
     }
 
-    /// Sets the batch size at which callers wake the Sender. The Sender must check the queue's size afterwards: a
-    /// caller that appends at the same time may still have used the old value.
+    /// Sets the batch size at which callers wake the Sender. The Sender must check the queue's size
+    /// afterwards: a caller that appends at the same time may still have used the old value.
     pub(crate) fn set_wake_size(&self, bytes: usize) {
         if self.hints.wake_size.load(Ordering::Relaxed) != bytes {
             self.hints.wake_size.store(bytes, Ordering::SeqCst);
         }
     }
 
-    /// Marks the open batch as awaited, if it is `batch`. Returns whether the caller must wake the Sender.
+    /// Marks the open batch as awaited, if it is `batch`. Returns whether the caller must wake the
+    /// Sender.
     ///
     /// Any other batch is closed or was taken already, so it does not linger.
     pub(super) fn mark_awaited(&self, batch: &Arc<BatchCompletion>) -> bool {
         let state = self.state.lock();
-        let is_open = state.open.as_ref().is_some_and(|open| Arc::ptr_eq(open.completer.completion(), batch));
+        let is_open =
+            state.open.as_ref().is_some_and(|open| Arc::ptr_eq(open.completer.completion(), batch));
         if !is_open {
             return false;
         }
 
-        // Sequentially consistent: either the Sender sees the mark, or this thread sees that the leader is no longer busy.
+        // Sequentially consistent: either the Sender sees the mark, or this thread sees that the
+        // leader is no longer busy.
         let was_awaited = self.hints.is_awaited.swap(true, Ordering::SeqCst);
         !was_awaited && !self.hints.is_leader_busy.load(Ordering::SeqCst)
     }
@@ -286,15 +298,17 @@ impl PartitionQueue {
         self.hints.is_awaited.load(Ordering::SeqCst)
     }
 
-    /// Sets whether the partition's leader is busy, which promises another turn when that ends. The Sender must call
-    /// [`is_awaited`](Self::is_awaited) afterwards: a caller may still have seen the old value.
+    /// Sets whether the partition's leader is busy, which promises another turn when that ends. The
+    /// Sender must call [`is_awaited`](Self::is_awaited) afterwards: a caller may still have seen
+    /// the old value.
     pub(crate) fn set_leader_busy(&self, is_busy: bool) {
         if self.hints.is_leader_busy.load(Ordering::Relaxed) != is_busy {
             self.hints.is_leader_busy.store(is_busy, Ordering::SeqCst);
         }
     }
 
-    /// Returns the size of the oldest batch and of all batches, and whether the oldest one is closed.
+    /// Returns the size of the oldest batch and of all batches, and whether the oldest one is
+    /// closed.
     pub(crate) fn sizes(&self) -> QueueSizes {
         let state = self.state.lock();
         let open = state.open.as_ref().map_or(0, |batch| batch.builder.len());
@@ -306,13 +320,19 @@ impl PartitionQueue {
     /// How many records are queued.
     pub(crate) fn records(&self) -> usize {
         let state = self.state.lock();
-        state.full.iter().chain(&state.open).map(|batch| batch.builder.record_count() as usize).sum()
+        state
+            .full
+            .iter()
+            .chain(&state.open)
+            .map(|batch| batch.builder.record_count() as usize)
+            .sum()
     }
 
     /// Cuts the oldest batch to `limit`, and takes it if it then fits into `room`.
     ///
-    /// If the partition `is_failing`, this batch will probably expire too. It then gets only records of about the same age, because the older
-    /// ones would have to wait for the timeout of the youngest (behaviour accumulator_65).
+    /// If the partition `is_failing`, this batch will probably expire too. It then gets only
+    /// records of about the same age, because the older ones would have to wait for the timeout of
+    /// the youngest (behaviour accumulator_65).
     pub(super) fn take_within(
         &self,
         room: Room,
@@ -368,8 +388,8 @@ impl PartitionQueue {
     fn update_hints(&self, state: &QueueState) {
         let next = state.oldest_batch();
         let oldest = next.map_or(u64::MAX, |next| next.appended_at.first.as_nanos());
-        let full =
-            self.is_oldest_closed(state) || next.is_some_and(|next| next.builder.len() >= self.batch_size);
+        let full = self.is_oldest_closed(state)
+            || next.is_some_and(|next| next.builder.len() >= self.batch_size);
         self.hints.oldest.store(oldest, Ordering::Relaxed);
         self.hints.full.store(full, Ordering::Relaxed);
         if state.open.is_none() {
@@ -377,7 +397,8 @@ impl PartitionQueue {
         }
     }
 
-    /// Takes the oldest records if they have waited for `timeout`. Otherwise returns when to ask again.
+    /// Takes the oldest records if they have waited for `timeout`. Otherwise returns when to ask
+    /// again.
     pub(crate) fn take_expired(
         &self,
         timeout: Duration,
@@ -399,22 +420,24 @@ impl PartitionQueue {
         self.take_from(state).ok_or(expires_at)
     }
 
-    /// Frees the queue's memory if it is empty, and notes that it leaves the Sender's set. The next batch
-    /// adds it again. Returns whether it is empty.
+    /// Frees the queue's memory if it is empty, and notes that it leaves the Sender's set. The next
+    /// batch adds it again. Returns whether it is empty.
     pub(crate) fn unlist_if_empty(&self) -> bool {
         let mut state = self.state.lock();
         let empty = state.open.is_none() && state.full.is_empty();
         if empty {
             state.listed = false;
             state.full = VecDeque::new();
-            // The Sender no longer updates these hints. The next batch must wake it if it is full or awaited before the Sender has seen it.
+            // The Sender no longer updates these hints. The next batch must wake it if it is full
+            // or awaited before the Sender has seen it.
             self.set_wake_size(self.batch_size);
             self.set_leader_busy(false);
         }
         empty
     }
 
-    /// Limits the size of batches for a time, after the broker has refused a larger one. Returns whether the limit was higher.
+    /// Limits the size of batches for a time, after the broker has refused a larger one. Returns
+    /// whether the limit was higher.
     pub(crate) fn lower_max_batch(&self, bytes: usize, now: Instant) -> bool {
         let mut state = self.state.lock();
         let was_higher = state.max_batch > bytes;
@@ -423,15 +446,18 @@ impl PartitionQueue {
         was_higher
     }
 
-    /// Marks the age of the records in the open batch, so that they can expire with this `precision` (behaviour accumulator_65).
+    /// Marks the age of the records in the open batch, so that they can expire with this
+    /// `precision` (behaviour accumulator_65).
     ///
-    /// A batch that is older than that no longer grows beyond batch.size, because each cut of expired records copies the whole batch.
+    /// A batch that is older than that no longer grows beyond batch.size, because each cut of
+    /// expired records copies the whole batch.
     pub(crate) fn mark_age(&self, precision: Duration, now: Instant) {
         let mut guard = self.lock_at(now);
         let state = &mut *guard;
         let Some(batch) = &mut state.open else { return };
         batch.mark_age(precision / 2, now);
-        let stops_growing = now >= batch.appended_at.first + precision && std::mem::take(&mut state.can_grow);
+        let stops_growing =
+            now >= batch.appended_at.first + precision && std::mem::take(&mut state.can_grow);
         if stops_growing && batch.memory.bytes() > 2 * self.batch_size {
             state.last_batch = batch.builder.len();
             let unused = batch.take_unused_memory();
@@ -561,7 +587,8 @@ mod tests {
         let mut queue = Queue::new(&pool, 0);
         queue.queue.clock = AppendClock(Some(Arc::new(|| Instant::from_millis(50))));
         assert!(queue.append(10) && queue.append(10));
-        let expires_at = queue.queue.take_expired(Duration::from_secs(1), &pool, Instant::ORIGIN).err();
+        let expires_at =
+            queue.queue.take_expired(Duration::from_secs(1), &pool, Instant::ORIGIN).err();
         assert_eq!(expires_at, Some(Instant::from_millis(1_050)));
     }
 
@@ -581,7 +608,8 @@ mod tests {
         assert_eq!(second.memory.bytes(), MAX_BATCH);
         assert_eq!(second.builder.body().as_ptr(), buffer, "the buffer is used again");
         queue.queue.open(&mut queue.queue.lock(), second);
-        // The second batch was smaller: its unused memory is returned, and the next one starts with less.
+        // The second batch was smaller: its unused memory is returned, and the next one starts with
+        // less.
         let second = queue.queue.take().expect("a batch");
         assert_eq!(second.memory.bytes(), 16 << 10);
         assert!(queue.append(100));

@@ -20,46 +20,54 @@ use crate::time::Instant;
 /// How many former topics of the same name the partition remembers.
 const FORMER_TOPICS_MAX: usize = 4;
 
-/// How long a broker must keep answering that it does not have a possibly written batch before the producer believes it. If that broker is
-/// a former leader, the other brokers learn of its successor within this time, unless they are isolated.
+/// How long a broker must keep answering that it does not have a possibly written batch before the
+/// producer believes it. If that broker is a former leader, the other brokers learn of its
+/// successor within this time, unless they are isolated.
 const LEADER_CHECK_MIN: Duration = Duration::from_secs(5);
 
-/// How long after an acknowledgement we assume that the leader still has the producer's state, and so allow several batches in flight.
+/// How long after an acknowledgement we assume that the leader still has the producer's state, and
+/// so allow several batches in flight.
 ///
-/// The time is short because brokers expire that state by record timestamps: if the records carry old timestamps, it can vanish at any
-/// moment. Being cautious costs only one round trip after each idle period.
+/// The time is short because brokers expire that state by record timestamps: if the records carry
+/// old timestamps, it can vanish at any moment. Being cautious costs only one round trip after each
+/// idle period.
 const STATE_TRUSTED_FOR: Duration = Duration::from_millis(250);
 
-/// A value for `PartitionSequence::unresolved` that is beyond every real batch. No acknowledgement can clear it, so it forces a new
-/// producer epoch.
+/// A value for `PartitionSequence::unresolved` that is beyond every real batch. No acknowledgement
+/// can clear it, so it forces a new producer epoch.
 const NEVER_ACKNOWLEDGED: u64 = u64::MAX;
 
-/// The sequence of a partition's batches (KIP-98). Without idempotence it has no producer id, and most functions do nothing.
+/// The sequence of a partition's batches (KIP-98). Without idempotence it has no producer id, and
+/// most functions do nothing.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PartitionSequence {
     identity: Option<ProducerIdentity>,
     next: i32,
-    /// Whether to send only one batch at a time, until one is acknowledged. After a failure, this avoids resending up to five batches that
-    /// would all fail again.
+    /// Whether to send only one batch at a time, until one is acknowledged. After a failure, this
+    /// avoids resending up to five batches that would all fail again.
     ///
-    /// At the start of a sequence, after a pause and at a new leader it protects the order: a broker without state for this producer
-    /// accepts any sequence number. If the first batch failed and the second one was written, the first could only be written after it.
+    /// At the start of a sequence, after a pause and at a new leader it protects the order: a
+    /// broker without state for this producer accepts any sequence number. If the first batch
+    /// failed and the second one was written, the first could only be written after it.
     pub(crate) is_probing: bool,
     /// The former topic that the current sequence belongs to, if the topic was recreated.
     former_topic_id: Option<Uuid>,
-    /// Whether a batch of this sequence was sent in a request without topic ids (Produce 12 or older).
+    /// Whether a batch of this sequence was sent in a request without topic ids (Produce 12 or
+    /// older).
     pub(crate) was_sent_by_name: bool,
     /// The sequences of former topics. Outdated metadata may return to one of them.
     former_topics: Vec<(Uuid, ProducerIdentity, i32)>,
-    /// The position (`ProducerBatch::order`) of a batch that has failed, and may have left a gap in the sequence numbers. The responses to
-    /// the following batches show whether there is a gap. Until then, the producer sends no new batch (behaviour idempotence_33).
+    /// The position (`ProducerBatch::order`) of a batch that has failed, and may have left a gap in
+    /// the sequence numbers. The responses to the following batches show whether there is a gap.
+    /// Until then, the producer sends no new batch (behaviour idempotence_33).
     unresolved: Option<u64>,
     leader_check: Option<LeaderCheck>,
     last_acknowledgement: Option<Acknowledgement>,
 }
 
-/// The latest acknowledgement in this sequence. It does not prove that earlier batches were written, because a broker without state for the
-/// producer accepts any sequence number (behaviour idempotence_60).
+/// The latest acknowledgement in this sequence. It does not prove that earlier batches were
+/// written, because a broker without state for the producer accepts any sequence number (behaviour
+/// idempotence_60).
 #[derive(Clone, Copy, Debug)]
 struct Acknowledgement {
     node: NodeId,
@@ -68,7 +76,8 @@ struct Acknowledgement {
     order: u64,
 }
 
-/// A broker claims not to have a possibly written batch, and the producer asks the others whether that broker is really the leader.
+/// A broker claims not to have a possibly written batch, and the producer asks the others whether
+/// that broker is really the leader.
 #[derive(Clone, Copy, Debug)]
 struct LeaderCheck {
     node: NodeId,
@@ -113,8 +122,9 @@ impl PartitionSequence {
         self.next = increment_sequence(self.next, records);
     }
 
-    /// Handles the acknowledgement of the batch with this `order`. The leader now expects the sequence number after it. Returns the
-    /// highest `order` that was acknowledged in this sequence.
+    /// Handles the acknowledgement of the batch with this `order`. The leader now expects the
+    /// sequence number after it. Returns the highest `order` that was acknowledged in this
+    /// sequence.
     pub(crate) fn note_acknowledgement(&mut self, order: u64, node: NodeId, now: Instant) -> u64 {
         self.leader_check = None;
         let highest = self.last_acknowledgement.map_or(order, |last| last.order.max(order));
@@ -125,20 +135,24 @@ impl PartitionSequence {
         highest
     }
 
-    /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch after a missing one (behaviour
-    /// idempotence_61).
+    /// Whether `node` has just shown that it has the producer's state, so that it refuses a batch
+    /// after a missing one (behaviour idempotence_61).
     pub(crate) fn is_known_to(&self, node: NodeId, now: Instant) -> bool {
-        self.last_acknowledgement.is_some_and(|last| last.node == node && now < last.at + STATE_TRUSTED_FOR)
+        self.last_acknowledgement
+            .is_some_and(|last| last.node == node && now < last.at + STATE_TRUSTED_FOR)
     }
 
     /// Handles a batch that has failed permanently, and that may be missing from the log.
     pub(crate) fn mark_unresolved(&mut self, batch: &ProducerBatch) {
-        // Suppose that the batch 10..=19 expires without a response. The leader now expects either 10 or 20, and we cannot tell which.
-        // Reusing 10..=19 for new records would lose them if the leader has the expired batch, because it would acknowledge them as a
-        // duplicate. Starting a new epoch at once is not safe either: if 20..=29 is in doubt, it could be written in both epochs.
+        // Suppose that the batch 10..=19 expires without a response. The leader now expects either
+        // 10 or 20, and we cannot tell which. Reusing 10..=19 for new records would lose them if
+        // the leader has the expired batch, because it would acknowledge them as a duplicate.
+        // Starting a new epoch at once is not safe either: if 20..=29 is in doubt, it could be
+        // written in both epochs.
         //
-        // So the partition sends only its batches in doubt, unchanged. If one at or after this batch is acknowledged, the sequence
-        // continues. Otherwise `resolve` starts a new epoch when no doubt is left.
+        // So the partition sends only its batches in doubt, unchanged. If one at or after this
+        // batch is acknowledged, the sequence continues. Otherwise `resolve` starts a new epoch
+        // when no doubt is left.
         if batch.sequence.is_some() {
             self.unresolved = self.unresolved.max(Some(batch.order));
         }
@@ -157,19 +171,20 @@ impl PartitionSequence {
         }
     }
 
-    /// Notes that `node` claims not to have a possibly written batch. The check goes on until a batch is acknowledged, or the sequence
-    /// ends.
+    /// Notes that `node` claims not to have a possibly written batch. The check goes on until a
+    /// batch is acknowledged, or the sequence ends.
     pub(crate) fn begin_leader_check(&mut self, node: NodeId, metadata: &Metadata, now: Instant) {
         if self.leader_check.is_none_or(|check| check.node != node) {
             self.leader_check = Some(LeaderCheck { node, since: now, version: metadata.version() });
         }
     }
 
-    /// Whether to believe that `node` is the leader, when it claims not to have a possibly written batch. `leader` is the one in the
-    /// metadata.
+    /// Whether to believe that `node` is the leader, when it claims not to have a possibly written
+    /// batch. `leader` is the one in the metadata.
     ///
-    /// The metadata of a former leader proves nothing. So the producer believes `node` only if it has given this answer for a while, other
-    /// brokers have responded in that time, and it is still the known leader.
+    /// The metadata of a former leader proves nothing. So the producer believes `node` only if it
+    /// has given this answer for a while, other brokers have responded in that time, and it is
+    /// still the known leader.
     pub(crate) fn is_leader_confirmed(
         &self,
         node: NodeId,
@@ -187,12 +202,14 @@ impl PartitionSequence {
             && metadata.has_response_from_another(node, check.version)
     }
 
-    /// Handles a partition whose topic was recreated: the topic id changes from `former` to `id`, and the log is a new one (behaviour
-    /// field_10).
+    /// Handles a partition whose topic was recreated: the topic id changes from `former` to `id`,
+    /// and the log is a new one (behaviour field_10).
     ///
-    /// The sequence ends with its topic only if all of its batches were addressed to that topic's id. A request with the name reaches
-    /// whichever topic has the name, so the new log may have a batch before the producer has heard of the new id. With new sequence numbers,
-    /// that batch would be written again. So such a sequence goes on, as in Java: the new leader either knows it, or accepts any start.
+    /// The sequence ends with its topic only if all of its batches were addressed to that topic's
+    /// id. A request with the name reaches whichever topic has the name, so the new log may have a
+    /// batch before the producer has heard of the new id. With new sequence numbers, that batch
+    /// would be written again. So such a sequence goes on, as in Java: the new leader either knows
+    /// it, or accepts any start.
     pub(crate) fn change_topic(
         &mut self,
         former: Uuid,
@@ -211,11 +228,13 @@ impl PartitionSequence {
         }
     }
 
-    /// Ends the sequence because the client has changed its cluster. Call it only if no batch is in flight (behaviour metadata_62).
+    /// Ends the sequence because the client has changed its cluster. Call it only if no batch is in
+    /// flight (behaviour metadata_62).
     ///
-    /// A producer id means something only in the cluster that has assigned it. Suppose that we had the id 0, and that the new cluster has
-    /// given 0 to another producer, which has written the sequence number 0. If our sequence went on, as it does for a topic that is
-    /// addressed by its name, the leader would acknowledge our batch as a duplicate without writing it.
+    /// A producer id means something only in the cluster that has assigned it. Suppose that we had
+    /// the id 0, and that the new cluster has given 0 to another producer, which has written the
+    /// sequence number 0. If our sequence went on, as it does for a topic that is addressed by its
+    /// name, the leader would acknowledge our batch as a duplicate without writing it.
     pub(crate) fn change_cluster(&mut self, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
         *self = Self::default();
         for batch in waiting {
@@ -225,8 +244,9 @@ impl PartitionSequence {
         }
     }
 
-    /// Remembers the sequence of a former topic. If the metadata was only outdated and returns to that topic, the waiting batches must use
-    /// their old sequence numbers, because they may already be written there.
+    /// Remembers the sequence of a former topic. If the metadata was only outdated and returns to
+    /// that topic, the waiting batches must use their old sequence numbers, because they may
+    /// already be written there.
     fn save_former_sequence(
         &mut self,
         topic_id: Uuid,
@@ -256,14 +276,23 @@ impl PartitionSequence {
     }
 
     /// Continues with the sequence of a former topic, if the metadata has returned to it.
-    fn restore_former_sequence(&mut self, id: Uuid, waiting: &mut VecDeque<ProducerBatch>, policy: Policy) {
-        let Some(place) = self.former_topics.iter().position(|(former, ..)| *former == id) else { return };
+    fn restore_former_sequence(
+        &mut self,
+        id: Uuid,
+        waiting: &mut VecDeque<ProducerBatch>,
+        policy: Policy,
+    ) {
+        let Some(place) = self.former_topics.iter().position(|(former, ..)| *former == id) else {
+            return;
+        };
         let (_, identity, next) = self.former_topics.remove(place);
         self.identity = Some(identity);
         self.next = next;
         self.is_probing = true;
         for batch in waiting {
-            let Some(place) = batch.former_sequences.iter().position(|former| former.topic_id == id) else {
+            let Some(place) =
+                batch.former_sequences.iter().position(|former| former.topic_id == id)
+            else {
                 continue;
             };
             let former = batch.former_sequences.remove(place);
@@ -273,11 +302,13 @@ impl PartitionSequence {
         }
     }
 
-    /// Starts a new sequence if the current one is unusable and no batch has an unknown result. Call it only if no batch is in flight.
-    /// `topic_id` is the partition's current topic, and `waiting` are its batches to be sent again.
+    /// Starts a new sequence if the current one is unusable and no batch has an unknown result.
+    /// Call it only if no batch is in flight. `topic_id` is the partition's current topic, and
+    /// `waiting` are its batches to be sent again.
     ///
-    /// The waiting batches get new sequence numbers when they are sent. This is safe, because the leader has confirmed that it has none of
-    /// those that might have been written (behaviour idempotence_62). A topic that was recreated has none of them either.
+    /// The waiting batches get new sequence numbers when they are sent. This is safe, because the
+    /// leader has confirmed that it has none of those that might have been written (behaviour
+    /// idempotence_62). A topic that was recreated has none of them either.
     pub(crate) fn resolve(
         &mut self,
         topic_id: Uuid,
@@ -294,7 +325,9 @@ impl PartitionSequence {
             (self.former_topic_id.take(), self.last_acknowledgement.take());
         match (former_topic_id, acknowledgement) {
             (Some(former), _) => self.save_former_sequence(former, waiting, policy),
-            (None, Some(acknowledgement)) => handle_overtaken(waiting, acknowledgement.order, policy),
+            (None, Some(acknowledgement)) => {
+                handle_overtaken(waiting, acknowledgement.order, policy)
+            }
             (None, None) => {}
         }
         if let Some(identity) = self.identity.take() {
@@ -311,8 +344,9 @@ impl PartitionSequence {
     }
 }
 
-/// Handles the waiting batches that a later, acknowledged batch has overtaken. A leader that knows the producer rejects any batch that
-/// follows a gap, so this leader must have lost the producer's state. Each overtaken batch is either written out of order or failed.
+/// Handles the waiting batches that a later, acknowledged batch has overtaken. A leader that knows
+/// the producer rejects any batch that follows a gap, so this leader must have lost the producer's
+/// state. Each overtaken batch is either written out of order or failed.
 fn handle_overtaken(waiting: &mut VecDeque<ProducerBatch>, order: u64, policy: Policy) {
     waiting.retain_mut(|batch| {
         if batch.order >= order {

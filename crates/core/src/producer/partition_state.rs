@@ -16,10 +16,12 @@ use crate::network::{NodeId, RequestToken};
 use crate::time::Instant;
 use crate::warnings::{Activity, FailureStreak, Warnings};
 
-/// The maximum number of batches in flight per partition with idempotence, because brokers remember the last five (behaviour idempotence_34).
+/// The maximum number of batches in flight per partition with idempotence, because brokers remember
+/// the last five (behaviour idempotence_34).
 pub(crate) const IDEMPOTENT_IN_FLIGHT_MAX: usize = 5;
 
-/// The partitions with records so far, by queue id. An idle partition stays until its topic is freed, because of its sequence.
+/// The partitions with records so far, by queue id. An idle partition stays until its topic is
+/// freed, because of its sequence.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions(Vec<Option<PartitionState>>);
 
@@ -39,8 +41,8 @@ pub(crate) struct PartitionState {
     pub(crate) topic_id: Uuid,
     pub(crate) leader: Option<NodeId>,
     pub(crate) leader_epoch: Option<i32>,
-    /// Batches in order that were taken from the queue and are not in flight: retries, parts of a split batch, and compressed batches.
-    /// Limited by buffer.memory, like the queue.
+    /// Batches in order that were taken from the queue and are not in flight: retries, parts of a
+    /// split batch, and compressed batches. Limited by buffer.memory, like the queue.
     pub(crate) waiting: VecDeque<ProducerBatch>,
     /// In the order of sending. At most one batch for each request.
     pub(crate) in_flight: VecDeque<InFlightBatch>,
@@ -56,7 +58,8 @@ pub(crate) struct PartitionState {
     drained_records: u64,
     pub(crate) sequence: PartitionSequence,
     pub(crate) last_error: LastError,
-    /// Whether an attempt has failed, or records have waited for an unavailable leader, since the last acknowledgement.
+    /// Whether an attempt has failed, or records have waited for an unavailable leader, since the
+    /// last acknowledgement.
     pub(crate) is_failing: bool,
     /// The failures since the last acknowledgement.
     pub(crate) streak: FailureStreak,
@@ -64,7 +67,8 @@ pub(crate) struct PartitionState {
 
 /// The error of a partition's last failed attempt, for the batches that expire.
 ///
-/// It belongs to the partition, because only the oldest batch is retried, while all later ones wait behind it and expire for its reason.
+/// It belongs to the partition, because only the oldest batch is retried, while all later ones wait
+/// behind it and expire for its reason.
 #[derive(Debug, Default)]
 pub(crate) struct LastError(Option<(Instant, Arc<str>)>);
 
@@ -100,7 +104,8 @@ impl Partitions {
         self.0.get_mut(id.index())?.as_mut()
     }
 
-    /// Returns an active partition, or one with a batch. Its topic cannot have been freed, so `None` is reported as a bug.
+    /// Returns an active partition, or one with a batch. Its topic cannot have been freed, so
+    /// `None` is reported as a bug.
     pub(crate) fn expected(&self, id: QueueId) -> Option<&PartitionState> {
         self.get(id).or_else(|| missing(id))
     }
@@ -183,9 +188,11 @@ impl PartitionState {
         self.in_flight.iter().any(|in_flight| in_flight.batch.order < order)
     }
 
-    /// Whether a batch with a lower `order` is in flight, or will be sent again before the sequence ends.
+    /// Whether a batch with a lower `order` is in flight, or will be sent again before the sequence
+    /// ends.
     pub(crate) fn has_pending_before(&self, order: u64) -> bool {
-        self.has_in_flight_before(order) || self.next_waiting().is_some_and(|(_, next)| next.order < order)
+        self.has_in_flight_before(order)
+            || self.next_waiting().is_some_and(|(_, next)| next.order < order)
     }
 
     /// Whether batches are in flight to a former leader.
@@ -207,8 +214,8 @@ impl PartitionState {
             return Some(BlockReason::UntilEvent);
         }
         if policy.is_idempotent() && in_flight > 0 {
-            // Wait while earlier batches are in flight to another broker. The leader does not have them, so it would only report a sequence
-            // gap.
+            // Wait while earlier batches are in flight to another broker. The leader does not have
+            // them, so it would only report a sequence gap.
             let elsewhere = self.in_flight_node() != self.leader;
             if elsewhere || self.sequence.is_probing || in_flight >= IDEMPOTENT_IN_FLIGHT_MAX {
                 return Some(BlockReason::UntilEvent);
@@ -217,12 +224,15 @@ impl PartitionState {
         let Some((_, first)) = self.next_waiting() else {
             return self.sequence.is_unresolved().then_some(BlockReason::UntilEvent);
         };
-        // A new leader does not have to wait for the backoff after the old leader's failure (KIP-951).
-        let new_leader = first.attempted_epoch.is_some() && self.leader_epoch > first.attempted_epoch;
+        // A new leader does not have to wait for the backoff after the old leader's failure
+        // (KIP-951).
+        let new_leader =
+            first.attempted_epoch.is_some() && self.leader_epoch > first.attempted_epoch;
         (now < first.retry_at && !new_leader).then_some(BlockReason::Until(first.retry_at))
     }
 
-    /// The waiting batch to send next, with its index. While the sequence is unresolved, only batches in doubt are sent.
+    /// The waiting batch to send next, with its index. While the sequence is unresolved, only
+    /// batches in doubt are sent.
     pub(crate) fn next_waiting(&self) -> Option<(usize, &ProducerBatch)> {
         self.waiting
             .iter()
@@ -232,16 +242,17 @@ impl PartitionState {
 
     /// Whether the known leader epoch is older than one in which this batch was already sent.
     ///
-    /// The known leader may then be a former one, so its denial of the batch proves nothing. The batch is still sent to it, unchanged,
-    /// because epochs can really go back: after a restore from a backup, or if a topic without an id is recreated.
+    /// The known leader may then be a former one, so its denial of the batch proves nothing. The
+    /// batch is still sent to it, unchanged, because epochs can really go back: after a restore
+    /// from a backup, or if a topic without an id is recreated.
     pub(crate) fn has_stale_leader_epoch(&self, batch: &ProducerBatch) -> bool {
         batch.attempted_topic == self.topic_id
             && self.leader_epoch.is_some()
             && self.leader_epoch < batch.attempted_epoch
     }
 
-    /// Removes the batch of this request from those in flight. `None` if it was already taken back. Then the result of the request has no
-    /// effect.
+    /// Removes the batch of this request from those in flight. `None` if it was already taken back.
+    /// Then the result of the request has no effect.
     pub(crate) fn take_in_flight(&mut self, token: RequestToken) -> Option<InFlightBatch> {
         let place = self.in_flight.iter().position(|in_flight| in_flight.token == token)?;
         self.in_flight.remove(place)
@@ -249,10 +260,12 @@ impl PartitionState {
 
     /// Whether a batch with a lower `order` waits or is in flight.
     pub(crate) fn has_batch_before(&self, order: u64) -> bool {
-        self.has_in_flight_before(order) || self.waiting.front().is_some_and(|first| first.order < order)
+        self.has_in_flight_before(order)
+            || self.waiting.front().is_some_and(|first| first.order < order)
     }
 
-    /// Puts a batch that was sent, or a part of one, back into the waiting batches in order (behaviour accumulator_25).
+    /// Puts a batch that was sent, or a part of one, back into the waiting batches in order
+    /// (behaviour accumulator_25).
     pub(crate) fn requeue(&mut self, batch: ProducerBatch) {
         self.sequence.is_probing |= batch.sequence.is_some();
         let place = self.waiting.partition_point(|other| other.order < batch.order);
@@ -267,8 +280,8 @@ impl PartitionState {
         }
     }
 
-    /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight. With transactions, only the coordinator
-    /// raises the epoch.
+    /// Starts a new sequence if necessary, and if no batch with an unknown result is in flight.
+    /// With transactions, only the coordinator raises the epoch.
     pub(crate) fn resolve(&mut self, policy: Policy, state: &mut ProducerState) {
         if self.in_flight.is_empty() && policy.guarantee == Guarantee::Idempotent {
             self.sequence.resolve(self.topic_id, &mut self.waiting, policy, state);

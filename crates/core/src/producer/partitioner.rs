@@ -1,5 +1,5 @@
-//! Selects the partition of a record: by the hash of its key, or the current sticky partition (Kafka: `BuiltInPartitioner`, KIP-480,
-//! KIP-794).
+//! Selects the partition of a record: by the hash of its key, or the current sticky partition
+//! (Kafka: `BuiltInPartitioner`, KIP-480, KIP-794).
 
 use std::sync::Weak;
 
@@ -31,14 +31,16 @@ pub fn murmur2(data: &[u8]) -> i32 {
     (h ^ (h >> 15)).cast_signed()
 }
 
-/// The partition for a key, out of `count` partitions (Kafka: `BuiltInPartitioner.partitionForKey`).
+/// The partition for a key, out of `count` partitions (Kafka:
+/// `BuiltInPartitioner.partitionForKey`).
 pub fn partition_for_key(key: &[u8], count: usize) -> i32 {
     let positive = murmur2(key) & 0x7fff_ffff;
     let count = i32::try_from(count).unwrap_or(i32::MAX).max(1);
     positive % count
 }
 
-/// The probability of each partition to be selected next. It is higher for shorter queues (Kafka: `PartitionLoadStats`).
+/// The probability of each partition to be selected next. It is higher for shorter queues (Kafka:
+/// `PartitionLoadStats`).
 #[derive(Debug, PartialEq, Eq)]
 pub struct PartitionLoad {
     /// The sum of the weights up to each partition.
@@ -47,7 +49,8 @@ pub struct PartitionLoad {
 }
 
 impl PartitionLoad {
-    /// Calculates the weights from partitions and their queue lengths. The longest queue has weight 1.
+    /// Calculates the weights from partitions and their queue lengths. The longest queue has
+    /// weight 1.
     ///
     /// `None` if all queues are equally long, or there are fewer than two.
     pub fn new(queues: &[(i32, u64)]) -> Option<Self> {
@@ -56,7 +59,8 @@ impl PartitionLoad {
         if longest == shortest { None } else { Self::for_subset(queues) }
     }
 
-    /// Like [`new`](Self::new), but also for equally long queues. Used if some partitions of the topic must not be selected.
+    /// Like [`new`](Self::new), but also for equally long queues. Used if some partitions of the
+    /// topic must not be selected.
     pub fn for_subset(queues: &[(i32, u64)]) -> Option<Self> {
         let longest = queues.iter().map(|(_, length)| *length).max()?;
         let mut sum = 0;
@@ -86,12 +90,14 @@ pub(super) enum PartitionPolicy {
     LocalRack { rack: String, metadata: MetadataHandle },
 }
 
-/// The number of random choices before all partitions are searched for one in the rack. Random choices keep the weights of the load.
+/// The number of random choices before all partitions are searched for one in the rack. Random
+/// choices keep the weights of the load.
 const RACK_ATTEMPTS: usize = 32;
 
 /// The sticky partition of a topic. Records without a key go there until they add up to batch.size.
 ///
-/// It uses atomics instead of a lock: many threads read it for each record, but it changes only once per batch.size.
+/// It uses atomics instead of a lock: many threads read it for each record, but it changes only
+/// once per batch.size.
 #[derive(Debug)]
 pub struct BuiltInPartitioner {
     current: AtomicI32,
@@ -123,23 +129,27 @@ impl BuiltInPartitioner {
     #[inline]
     pub fn partition(&self, topic: &TopicInfo) -> Option<i32> {
         let current = self.current.load(Ordering::Relaxed);
-        let usable =
-            topic.partition(current).is_some_and(|p| p.leader.is_some() || topic.available.is_empty());
+        let usable = topic
+            .partition(current)
+            .is_some_and(|p| p.leader.is_some() || topic.available.is_empty());
         if usable { Some(current) } else { self.switch(current, topic) }
     }
 
-    /// Selects another partition after `from` has received batch.size bytes, unless another thread has done so.
+    /// Selects another partition after `from` has received batch.size bytes, unless another thread
+    /// has done so.
     pub fn switch(&self, from: i32, topic: &TopicInfo) -> Option<i32> {
         let next = self.choose(from, topic)?;
         match self.current.compare_exchange(from, next, Ordering::Relaxed, Ordering::Relaxed) {
             Ok(_) => Some(next),
-            // Another thread has switched. Its choice may come from a different snapshot of the topic.
+            // Another thread has switched. Its choice may come from a different snapshot of the
+            // topic.
             Err(current) if topic.partition(current).is_some() => Some(current),
             Err(_) => Some(next),
         }
     }
 
-    /// Whether the partitioner was ever used. Many topics have only records with a key or a fixed partition.
+    /// Whether the partitioner was ever used. Many topics have only records with a key or a fixed
+    /// partition.
     pub(crate) fn is_in_use(&self) -> bool {
         self.current.load(Ordering::Relaxed) != NO_PARTITION
     }
@@ -166,9 +176,8 @@ impl BuiltInPartitioner {
         let starting_at = |index: usize| usable[index..].iter().chain(&usable[..index]).copied();
         let leader = |partition: i32| topic.partition(partition)?.leader;
         let preferred = match &*policy {
-            PartitionPolicy::RoundRobin => {
-                starting_at(usable.partition_point(|id| *id <= from)).find(|id| leader(*id).is_some())
-            }
+            PartitionPolicy::RoundRobin => starting_at(usable.partition_point(|id| *id <= from))
+                .find(|id| leader(*id).is_some()),
             PartitionPolicy::LocalRack { rack, metadata } => {
                 let view = metadata.view();
                 let rack_of = |partition| view.cluster.node(leader(partition)?)?.rack.as_deref();
@@ -238,14 +247,17 @@ impl KeyPartitioner {
 fn crc32(bytes: &[u8]) -> u32 {
     const POLYNOMIAL: u32 = 0xedb8_8320;
     !bytes.iter().fold(u32::MAX, |crc, byte| {
-        (0..8).fold(crc ^ u32::from(*byte), |crc, _| (crc >> 1) ^ (POLYNOMIAL & (crc & 1).wrapping_neg()))
+        (0..8).fold(crc ^ u32::from(*byte), |crc, _| {
+            (crc >> 1) ^ (POLYNOMIAL & (crc & 1).wrapping_neg())
+        })
     })
 }
 
 /// FNV-1a with 32 bits. Sarama takes the result as a signed number, and its absolute value.
 fn fnv1a(bytes: &[u8]) -> u32 {
-    let hash =
-        bytes.iter().fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
+    let hash = bytes
+        .iter()
+        .fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
     hash.cast_signed().unsigned_abs()
 }
 
@@ -253,7 +265,8 @@ fn fnv1a(bytes: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    /// Computed with `org.apache.kafka.common.utils.Utils` of kafka-clients 4.4.0: the hash, and the partition out of 6 and out of 100.
+    /// Computed with `org.apache.kafka.common.utils.Utils` of kafka-clients 4.4.0: the hash, and
+    /// the partition out of 6 and out of 100.
     const JAVA: [(&str, i32, i32, i32); 16] = [
         ("", 275_646_681, 3, 81),
         ("a", -1_563_381_124, 4, 24),
@@ -293,8 +306,12 @@ mod tests {
         assert_eq!(picks, [0, 0, 0, 0, 2, 5, 5, 5]);
         assert_eq!(PartitionLoad::new(&[(0, 2), (1, 2)]), None);
         assert_eq!(PartitionLoad::new(&[]), None);
-        let some = PartitionLoad::for_subset(&[(1, 2), (3, 2)]).expect("a subset always has weights");
-        assert_eq!([0, 1, 2, 3].map(|random| some.pick(random)), [Some(1), Some(3), Some(1), Some(3)]);
+        let some =
+            PartitionLoad::for_subset(&[(1, 2), (3, 2)]).expect("a subset always has weights");
+        assert_eq!(
+            [0, 1, 2, 3].map(|random| some.pick(random)),
+            [Some(1), Some(3), Some(1), Some(3)]
+        );
     }
 
     const KEYS: [Option<&str>; 5] = [
@@ -327,7 +344,8 @@ mod tests {
             let partitioner: KeyPartitioner = name.parse().expect("a known name");
             for count in [1, 7, 17] {
                 let found = KEYS.map(|key| partitioner.partition(key.map(str::as_bytes), count));
-                let expected = hashes.map(|hash| hash.map(|hash| (hash % count as u32).cast_signed()));
+                let expected =
+                    hashes.map(|hash| hash.map(|hash| (hash % count as u32).cast_signed()));
                 assert_eq!(found, expected, "{name} of {count}");
             }
         }

@@ -4,22 +4,26 @@ use std::time::Duration;
 
 use crate::config::{Compatibility, ProducerConfig};
 
-/// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the markers of the previous transaction.
+/// The pause after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only writes the
+/// markers of the previous transaction.
 pub(crate) const CONCURRENT_BACKOFF: Duration = Duration::from_millis(20);
-/// The number of quick retries after CONCURRENT_TRANSACTIONS. If they do not help, a partition that needs the previous transaction's marker
-/// is probably unavailable, and the usual backoff applies.
+/// The number of quick retries after CONCURRENT_TRANSACTIONS. If they do not help, a partition that
+/// needs the previous transaction's marker is probably unavailable, and the usual backoff applies.
 pub(crate) const CONCURRENT_RETRIES: u32 = 25;
 
-/// What a producer promises about the records of a partition. Each level includes the promises of those before it.
+/// What a producer promises about the records of a partition. Each level includes the promises of
+/// those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Guarantee {
     /// Without idempotence, a retry may write a batch twice, and later batches may overtake it.
     Unordered,
-    /// Without idempotence, but with max.in.flight.requests.per.connection=1, so that no later batch overtakes a retry.
+    /// Without idempotence, but with max.in.flight.requests.per.connection=1, so that no later
+    /// batch overtakes a retry.
     Ordered,
     /// Batches have sequence numbers, with which the leader writes them once and in order (KIP-98).
     Idempotent,
-    /// Like `Idempotent`, but one failed record fails its transaction, and only the coordinator starts a new epoch.
+    /// Like `Idempotent`, but one failed record fails its transaction, and only the coordinator
+    /// starts a new epoch.
     Transactional,
 }
 
@@ -57,14 +61,16 @@ impl Policy {
         self.guarantee >= Guarantee::Idempotent
     }
 
-    /// Whether a batch that is too large is split. If later batches can overtake the pieces, Java's producer still splits it, but
-    /// librdkafka does not.
+    /// Whether a batch that is too large is split. If later batches can overtake the pieces, Java's
+    /// producer still splits it, but librdkafka does not.
     pub(crate) fn splits_large_batches(self) -> bool {
         self.guarantee >= Guarantee::Ordered || self.compatibility != Compatibility::Librdkafka
     }
 
-    /// Whether batches in flight to a former leader are sent to the new one without waiting for their response.
+    /// Whether batches in flight to a former leader are sent to the new one without waiting for
+    /// their response.
     pub(crate) fn resends_to_new_leader(self) -> bool {
-        self.compatibility != Compatibility::Java && (self.is_idempotent() || self.accepts_duplicates)
+        self.compatibility != Compatibility::Java
+            && (self.is_idempotent() || self.accepts_duplicates)
     }
 }

@@ -1,4 +1,5 @@
-//! The start and the end of an attempt to send a batch. This file collects the inputs of `batch_state::decide`, and carries out its action.
+//! The start and the end of an attempt to send a batch. This file collects the inputs of
+//! `batch_state::decide`, and carries out its action.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::PartitionProduceResponse;
 
 use super::ProduceError;
-use super::batch_state::{Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError};
+use super::batch_state::{
+    Action, AttemptOutcome, BatchContext, BatchEvent, BatchSize, BrokerError,
+};
 use super::buffer_pool::BufferPool;
 use super::completion::Outcome;
 use super::error::encoding_error_kind;
@@ -22,10 +25,11 @@ use crate::invariant::bug;
 use crate::network::{NodeId, RequestToken};
 use crate::time::Instant;
 
-/// The first backoff for a partition that its leader may still be creating. It doubles until it reaches the usual one.
+/// The first backoff for a partition that its leader may still be creating. It doubles until it
+/// reaches the usual one.
 const NEW_PARTITION_BACKOFF: Duration = Duration::from_millis(4);
-/// The quick retries for a new partition are used only if at least this many `retries` remain. Otherwise they would use up a noticeable
-/// part of the allowed attempts.
+/// The quick retries for a new partition are used only if at least this many `retries` remain.
+/// Otherwise they would use up a noticeable part of the allowed attempts.
 const NEW_PARTITION_MIN_RETRIES: u32 = 100;
 
 /// An [`AttemptOutcome`] with the details for the caller.
@@ -62,16 +66,18 @@ impl PartitionState {
         if !(batch.is_in_doubt() && self.has_stale_leader_epoch(&batch)) {
             (batch.attempted_topic, batch.attempted_epoch) = (self.topic_id, self.leader_epoch);
         }
-        // Several batches in flight stay in order only because the leader rejects a batch that follows a missing one. A leader without
-        // state for this producer does not do that. If it rejected 0..=9 with NOT_ENOUGH_REPLICAS and then accepted 10..=19, the first
-        // batch could only be written after the second. So unless this broker has acknowledged a batch a moment ago, the next batch waits
-        // for the result of this one (behaviour idempotence_61).
-        self.sequence.is_probing |= self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
+        // Several batches in flight stay in order only because the leader rejects a batch that
+        // follows a missing one. A leader without state for this producer does not do that. If it
+        // rejected 0..=9 with NOT_ENOUGH_REPLICAS and then accepted 10..=19, the first batch could
+        // only be written after the second. So unless this broker has acknowledged a batch a moment
+        // ago, the next batch waits for the result of this one (behaviour idempotence_61).
+        self.sequence.is_probing |=
+            self.in_flight.is_empty() && !self.sequence.is_known_to(node, now);
         self.in_flight.push_back(InFlightBatch { token, node, topic_id: self.topic_id, batch });
     }
 
-    /// Decides about a batch that was just removed from those in flight, and acts on it. Returns the action, because some actions also
-    /// concern the metadata or other partitions.
+    /// Decides about a batch that was just removed from those in flight, and acts on it. Returns
+    /// the action, because some actions also concern the metadata or other partitions.
     pub(crate) fn end_attempt(
         &mut self,
         InFlightBatch { node, mut batch, .. }: InFlightBatch,
@@ -80,7 +86,8 @@ impl PartitionState {
     ) -> Action {
         // A broker may still read an earlier copy of the batch (behaviour transactions_22).
         context.state.transaction.needs_new_epoch |= batch.state().is_in_doubt();
-        let event = BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
+        let event =
+            BatchEvent::Attempt(result.outcome(&batch), self.circumstances(&batch, context));
         let action = batch.apply(event, context.policy);
         self.is_failing = action != Action::Complete;
         match action {
@@ -96,7 +103,8 @@ impl PartitionState {
                 self.requeue(batch);
             }
             Action::StartNewEpoch => {
-                // The first retry is immediate. Later ones back off, to protect a broker that rejects every sequence.
+                // The first retry is immediate. Later ones back off, to protect a broker that
+                // rejects every sequence.
                 batch.retry_at = match batch.attempts.checked_sub(2) {
                     Some(failures) => context.now + context.backoff.clone().after(failures),
                     None => context.now,
@@ -135,22 +143,29 @@ impl PartitionState {
             size,
             has_expired: batch.is_complete(),
             follows_pending_batch: self.has_pending_before(batch.order),
-            has_old_epoch: batch.sequence.map(|sequence| sequence.identity) != context.state.identity(),
+            has_old_epoch: batch.sequence.map(|sequence| sequence.identity)
+                != context.state.identity(),
         }
     }
 
     fn acknowledge(&mut self, batch: &ProducerBatch, outcome: Outcome, node: NodeId, now: Instant) {
-        // Batches go one at a time while any batch older than an acknowledged one is still pending. The leader remembers its last five
-        // batches, including those that are no longer in flight. Suppose that it has written batches 1 and 2, but has acknowledged only 2.
-        // If the retry of 1 were in flight with 3 to 6 and failed again, the leader could no longer recognise it as a duplicate
-        // (behaviour idempotence_34).
+        // Batches go one at a time while any batch older than an acknowledged one is still pending.
+        // The leader remembers its last five batches, including those that are no longer in flight.
+        // Suppose that it has written batches 1 and 2, but has acknowledged only 2. If the retry of
+        // 1 were in flight with 3 to 6 and failed again, the leader could no longer recognise it as
+        // a duplicate (behaviour idempotence_34).
         let highest = self.sequence.note_acknowledgement(batch.order, node, now);
         self.sequence.is_probing &= self.has_batch_before(highest);
         batch.complete(outcome);
     }
 
     /// Replaces a batch by waiting batches of at most `target` bytes before compression.
-    pub(crate) fn split(&mut self, mut batch: ProducerBatch, target: usize, context: &AttemptContext<'_>) {
+    pub(crate) fn split(
+        &mut self,
+        mut batch: ProducerBatch,
+        target: usize,
+        context: &AttemptContext<'_>,
+    ) {
         let size = batch.size();
         let sealed = batch.seal(context.pool, context.state.is_transactional());
         match sealed.and_then(|_| batch.split(target, context.compression_level, context.pool)) {
@@ -161,9 +176,14 @@ impl PartitionState {
             Err(error) => {
                 let (topic, partition) = (Arc::clone(&self.queue.topic), self.queue.partition);
                 let cause =
-                    format!("the batch is too large for the broker and cannot be split: {error}").into();
-                let error =
-                    ProduceError::Encoding { topic, partition, cause, kind: encoding_error_kind(&error) };
+                    format!("the batch is too large for the broker and cannot be split: {error}")
+                        .into();
+                let error = ProduceError::Encoding {
+                    topic,
+                    partition,
+                    cause,
+                    kind: encoding_error_kind(&error),
+                };
                 self.sequence.fail(&batch, Outcome::Failed(error));
             }
         }
@@ -175,10 +195,12 @@ impl PartitionState {
         failure: Outcome,
         context: &AttemptContext<'_>,
     ) {
-        // The batch now has fewer records, which leaves a gap in the sequence numbers before the next batch.
+        // The batch now has fewer records, which leaves a gap in the sequence numbers before the
+        // next batch.
         self.sequence.invalidate();
         if let Outcome::Refused { code, records } = &failure
-            && let Ok(valid) = batch.remove_invalid(*code, records, context.compression_level, context.pool)
+            && let Ok(valid) =
+                batch.remove_invalid(*code, records, context.compression_level, context.pool)
         {
             return self.requeue(valid);
         }
@@ -199,13 +221,15 @@ impl AttemptResult {
     fn outcome(&self, batch: &ProducerBatch) -> AttemptOutcome {
         match *self {
             Self::Acknowledged { .. } => AttemptOutcome::Acknowledged,
-            Self::Error { ref response, is_leader_confirmed } => AttemptOutcome::Error(BrokerError {
-                code: response.error_code,
-                names_some_records: (1..batch.records as usize)
-                    .contains(&invalid_records(batch, response).len()),
-                has_log_start_offset: response.log_start_offset >= 0,
-                is_leader_confirmed,
-            }),
+            Self::Error { ref response, is_leader_confirmed } => {
+                AttemptOutcome::Error(BrokerError {
+                    code: response.error_code,
+                    names_some_records: (1..batch.records as usize)
+                        .contains(&invalid_records(batch, response).len()),
+                    has_log_start_offset: response.log_start_offset >= 0,
+                    is_leader_confirmed,
+                })
+            }
             Self::NoResponse { is_request_oversized, .. } => {
                 AttemptOutcome::NoResponse { is_request_oversized }
             }
@@ -215,7 +239,8 @@ impl AttemptResult {
 
     /// The result for the records, if the batch ends with this attempt.
     fn for_records(&self, batch: &ProducerBatch, action: Action) -> Outcome {
-        let (topic, partition) = (|| Arc::clone(batch.completion().topic()), batch.completion().partition());
+        let (topic, partition) =
+            (|| Arc::clone(batch.completion().topic()), batch.completion().partition());
         Outcome::Failed(match self {
             &Self::Acknowledged { base_offset, log_append_time } => {
                 return Outcome::Acknowledged { base_offset, log_append_time };
@@ -247,19 +272,26 @@ pub(crate) fn split_target(size: usize, batch_size: usize) -> usize {
     if size > batch_size { batch_size } else { size / 2 }.max(1)
 }
 
-/// The backoff before the next attempt. No age is checked here, because the Sender fails waiting batches when they expire (behaviour
-/// accumulator_27).
-fn retry_pause(batch: &ProducerBatch, code: Option<ErrorCode>, context: &AttemptContext<'_>) -> Duration {
+/// The backoff before the next attempt. No age is checked here, because the Sender fails waiting
+/// batches when they expire (behaviour accumulator_27).
+fn retry_pause(
+    batch: &ProducerBatch,
+    code: Option<ErrorCode>,
+    context: &AttemptContext<'_>,
+) -> Duration {
     let (policy, retries) = (context.policy, batch.attempts.saturating_sub(1));
-    // The clone gives all batches of a request the same jitter, so that they are sent again in one request.
+    // The clone gives all batches of a request the same jitter, so that they are sent again in one
+    // request.
     let usual = context.backoff.clone().after(retries);
     match code {
         Some(ErrorCode::CONCURRENT_TRANSACTIONS)
-            if policy.guarantee == Guarantee::Transactional && batch.attempts <= CONCURRENT_RETRIES =>
+            if policy.guarantee == Guarantee::Transactional
+                && batch.attempts <= CONCURRENT_RETRIES =>
         {
             CONCURRENT_BACKOFF
         }
-        // Kafka announces a new partition a few milliseconds before its leader has the log (behaviour accumulator_25).
+        // Kafka announces a new partition a few milliseconds before its leader has the log
+        // (behaviour accumulator_25).
         Some(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             if (batch.order, batch.attempted_epoch) == (0, Some(0))
                 && policy.retries.saturating_sub(batch.attempts) >= NEW_PARTITION_MIN_RETRIES =>
@@ -277,7 +309,8 @@ fn invalid_records(
 ) -> BTreeMap<u32, Option<Arc<str>>> {
     let records = response.record_errors.iter().filter_map(|error| {
         let index = u32::try_from(error.batch_index).ok().filter(|index| *index < batch.records)?;
-        let message = error.batch_index_error_message.as_deref().or(response.error_message.as_deref());
+        let message =
+            error.batch_index_error_message.as_deref().or(response.error_message.as_deref());
         Some((index, message.map(Arc::from)))
     });
     records.collect()

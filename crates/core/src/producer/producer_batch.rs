@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milena_protocol::records::{
-    BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordBatches, RecordsError, Seal, reseal, split,
+    BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordBatches, RecordsError, Seal,
+    reseal, split,
 };
 use milena_protocol::{ErrorCode, Uuid};
 
@@ -34,8 +35,8 @@ pub(crate) struct Sequence {
     pub(crate) base: i32,
 }
 
-/// The state of a batch for a former topic. A topic that was deleted and recreated has a new log and new
-/// sequence numbers.
+/// The state of a batch for a former topic. A topic that was deleted and recreated has a new log
+/// and new sequence numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FormerTopicSequence {
     pub(crate) topic_id: Uuid,
@@ -52,8 +53,8 @@ pub(crate) struct ProducerBatch {
     account: QueueId,
     pub(crate) appended_at: AppendTimes,
     pub(crate) records: u32,
-    /// The number of records that were taken from the partition before this batch. Retried batches are sorted
-    /// by it.
+    /// The number of records that were taken from the partition before this batch. Retried batches
+    /// are sorted by it.
     pub(crate) order: u64,
     pub(crate) sequence: Option<Sequence>,
     /// How often it was sent.
@@ -65,14 +66,16 @@ pub(crate) struct ProducerBatch {
     pub(crate) attempted_epoch: Option<i32>,
     /// The topic that `attempted_epoch` belongs to.
     pub(crate) attempted_topic: Uuid,
-    /// Private, so that only [`apply`](Self::apply) changes it. A batch with some of the records of another one inherits its state.
+    /// Private, so that only [`apply`](Self::apply) changes it. A batch with some of the records of
+    /// another one inherits its state.
     state: BatchState,
     /// The states for former topics, at most one for each topic that the partition remembers.
     pub(crate) former_sequences: Vec<FormerTopicSequence>,
 }
 
-/// The attempts that were made while Java's producer would still have been waiting for an earlier response. They do not count against
-/// `retries`, so that our faster failover never fails a record that Java would have delivered (behaviour unhealthy_67).
+/// The attempts that were made while Java's producer would still have been waiting for an earlier
+/// response. They do not count against `retries`, so that our faster failover never fails a record
+/// that Java would have delivered (behaviour unhealthy_67).
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct EarlyAttempts {
     /// When that wait would have ended.
@@ -81,7 +84,8 @@ pub(crate) struct EarlyAttempts {
 }
 
 impl EarlyAttempts {
-    /// Notes that the batch was sent again without waiting for a response. Later calls have no effect.
+    /// Notes that the batch was sent again without waiting for a response. Later calls have no
+    /// effect.
     pub(crate) fn begin(&mut self, until: Instant) {
         self.until.get_or_insert(until);
     }
@@ -98,7 +102,8 @@ impl EarlyAttempts {
     }
 }
 
-/// Invariant: the bytes of a sealed batch do not change, unless its sequence changes (behaviour field_19).
+/// Invariant: the bytes of a sealed batch do not change, unless its sequence changes (behaviour
+/// field_19).
 #[derive(Debug)]
 enum Body {
     Unsealed {
@@ -175,8 +180,8 @@ impl ProducerBatch {
         self.records > 1
     }
 
-    /// Returns the bytes to send. Writes the header and the CRC at the first call, and again only if the sequence
-    /// has changed.
+    /// Returns the bytes to send. Writes the header and the CRC at the first call, and again only
+    /// if the sequence has changed.
     pub(crate) fn seal(
         &mut self,
         pool: &Arc<BufferPool>,
@@ -184,7 +189,8 @@ impl ProducerBatch {
     ) -> Result<Bytes, RecordsError> {
         let sealed = match std::mem::replace(&mut self.body, Body::Nothing) {
             Body::Unsealed { batch, memory } => {
-                let seal = Seal { transactional, ..self.sequence.map_or_else(Seal::default, as_seal) };
+                let seal =
+                    Seal { transactional, ..self.sequence.map_or_else(Seal::default, as_seal) };
                 Bytes::from_owner(memory.hold(batch.seal(seal)))
             }
             Body::Sealed { bytes, sequence } if sequence == self.sequence => bytes,
@@ -204,7 +210,8 @@ impl ProducerBatch {
         Ok(sealed)
     }
 
-    /// Splits the batch into smaller ones, each with its part of the sequence numbers (behaviour accumulator_26).
+    /// Splits the batch into smaller ones, each with its part of the sequence numbers (behaviour
+    /// accumulator_26).
     ///
     /// # Errors
     /// The batch is not sealed, or cannot be decoded.
@@ -245,8 +252,8 @@ impl ProducerBatch {
         Ok(batches)
     }
 
-    /// Fails the records in `invalid`, which is sorted by index. Returns a batch of the others, without sequence numbers (behaviour
-    /// accumulator_67).
+    /// Fails the records in `invalid`, which is sorted by index. Returns a batch of the others,
+    /// without sequence numbers (behaviour accumulator_67).
     ///
     /// # Errors
     /// The batch is not sealed, or cannot be decoded. It is unchanged then.
@@ -283,10 +290,14 @@ impl ProducerBatch {
             }
         }
         self.completer.complete(Outcome::Split(runs));
-        let records = (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
+        let records =
+            (0..).zip(invalid).map(|(index, (_, message))| (index, message.clone())).collect();
         failed.complete(Outcome::Refused { code, records });
         let memory = pool.force(body.len(), self.account);
-        Ok(Self { state: self.state, ..Self::unsealed(valid, body, memory, self.appended_at, self.order) })
+        Ok(Self {
+            state: self.state,
+            ..Self::unsealed(valid, body, memory, self.appended_at, self.order)
+        })
     }
 
     fn decode(&self) -> Result<RecordBatch, RecordsError> {
@@ -302,8 +313,8 @@ impl ProducerBatch {
         self.completer.complete(outcome);
     }
 
-    /// Whether the result of its records is set. A batch that expires in flight has a result before its
-    /// response.
+    /// Whether the result of its records is set. A batch that expires in flight has a result before
+    /// its response.
     pub(crate) fn is_complete(&self) -> bool {
         self.completer.is_complete()
     }
@@ -319,9 +330,12 @@ impl ProducerBatch {
 
 #[cfg(test)]
 impl ProducerBatch {
-    /// Copies a sealed batch, so that the model can try several events on it. The copy has a result of its own.
+    /// Copies a sealed batch, so that the model can try several events on it. The copy has a result
+    /// of its own.
     pub(crate) fn copy(&self) -> Self {
-        let Body::Sealed { bytes, sequence } = &self.body else { panic!("the batch is not sealed") };
+        let Body::Sealed { bytes, sequence } = &self.body else {
+            panic!("the batch is not sealed")
+        };
         let completer = self.completer.piece();
         completer.set_records(self.records);
         if self.is_complete() {
@@ -342,5 +356,10 @@ impl Sequence {
 
 fn as_seal(sequence: Sequence) -> Seal {
     let Sequence { identity, base } = sequence;
-    Seal { producer_id: identity.id, producer_epoch: identity.epoch, base_sequence: base, ..Seal::default() }
+    Seal {
+        producer_id: identity.id,
+        producer_epoch: identity.epoch,
+        base_sequence: base,
+        ..Seal::default()
+    }
 }

@@ -7,7 +7,10 @@ use crate::metrics::{SensorId, Sensors, Traffic};
 use crate::time::Instant;
 
 /// Records the batches of a produce request, before their attempt is counted.
-pub(super) fn record_request<'a>(batches: impl Iterator<Item = &'a ProducerBatch>, sensors: &mut Sensors) {
+pub(super) fn record_request<'a>(
+    batches: impl Iterator<Item = &'a ProducerBatch>,
+    sensors: &mut Sensors,
+) {
     let mut all_records = 0.0;
     for batch in batches {
         let (records, size, original) =

@@ -1,4 +1,5 @@
-//! State that the managers of a producer share: the producer id, the transaction, and a fatal error.
+//! State that the managers of a producer share: the producer id, the transaction, and a fatal
+//! error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +16,8 @@ use crate::time::Instant;
 pub struct ProducerState {
     identity: Option<ProducerIdentity>,
     fatal: Option<ProduceError>,
-    /// Whether a broker has refused a producer id because a permission is missing. The Sender then fails the queued records, and resets
-    /// this.
+    /// Whether a broker has refused a producer id because a permission is missing. The Sender then
+    /// fails the queued records, and resets this.
     pub(crate) is_identity_refused: bool,
     pub(crate) settings: TransactionSettings,
     pub(crate) transaction: TransactionProgress,
@@ -47,7 +48,8 @@ impl ProducerState {
         started_at.map_or(Instant::FAR_FUTURE, |at| at + self.settings.timeout)
     }
 
-    /// Whether the open transaction is older than transaction.timeout.ms, even if its end has begun.
+    /// Whether the open transaction is older than transaction.timeout.ms, even if its end has
+    /// begun.
     pub(crate) fn is_transaction_overdue(&self, now: Instant) -> bool {
         !self.settings.has_two_phases
             && self.transaction.started_at.is_some_and(|at| now >= at + self.settings.timeout)
@@ -66,15 +68,17 @@ impl ProducerState {
         self.identity = None;
     }
 
-    /// Increases the epoch after `identity`, so that sequences start again. If there is no higher epoch, a new producer id is needed.
+    /// Increases the epoch after `identity`, so that sequences start again. If there is no higher
+    /// epoch, a new producer id is needed.
     ///
-    /// Does nothing if another partition has already increased it. This needs no request: each partition accepts a higher epoch of the same
-    /// producer id (KIP-360).
+    /// Does nothing if another partition has already increased it. This needs no request: each
+    /// partition accepts a higher epoch of the same producer id (KIP-360).
     pub(crate) fn bump(&mut self, identity: ProducerIdentity) {
         if self.identity != Some(identity) {
             return;
         }
-        self.identity = identity.epoch.checked_add(1).map(|epoch| ProducerIdentity { epoch, ..identity });
+        self.identity =
+            identity.epoch.checked_add(1).map(|epoch| ProducerIdentity { epoch, ..identity });
         tracing::info!(
             id = identity.id,
             epoch = identity.epoch,
@@ -100,13 +104,16 @@ pub(crate) struct TransactionSettings {
     pub(crate) transactional_id: Arc<str>,
     pub(crate) timeout: Duration,
     pub(crate) has_two_phases: bool,
-    /// Whether INVALID_PRODUCER_ID_MAPPING only fails the transaction (behaviour transaction_errors_08).
+    /// Whether INVALID_PRODUCER_ID_MAPPING only fails the transaction (behaviour
+    /// transaction_errors_08).
     pub(crate) survives_id_expiry: bool,
     /// Whether the producer uses transaction version 2. It changes only together with the epoch.
     pub(crate) is_v2: bool,
-    /// Whether a broker would append a batch after the end of its transaction. That transaction would hang (KIP-890).
+    /// Whether a broker would append a batch after the end of its transaction. That transaction
+    /// would hang (KIP-890).
     pub(crate) accepts_late_batches: bool,
-    /// Whether the coordinator has ever answered EndTxn quickly. Otherwise, asking it about the markers costs more than it saves.
+    /// Whether the coordinator has ever answered EndTxn quickly. Otherwise, asking it about the
+    /// markers costs more than it saves.
     pub(crate) is_coordinator_fast: bool,
 }
 
@@ -136,10 +143,12 @@ pub(crate) struct TransactionProgress {
     pub(crate) groups: BTreeSet<Arc<str>>,
     /// The brokers that have received batches.
     pub(crate) leaders: BTreeSet<NodeId>,
-    /// Whether the first of two phases has ended, so that other systems may rely on the commit (KIP-939).
+    /// Whether the first of two phases has ended, so that other systems may rely on the commit
+    /// (KIP-939).
     pub(crate) is_prepared: bool,
     /// When EndTxn was last submitted. From then on, only the coordinator decides the result.
     pub(crate) ending_at: Option<Instant>,
-    /// Whether the next transaction must not use this epoch: a sequence has a gap, or a broker may still read an old request.
+    /// Whether the next transaction must not use this epoch: a sequence has a gap, or a broker may
+    /// still read an old request.
     pub(crate) needs_new_epoch: bool,
 }

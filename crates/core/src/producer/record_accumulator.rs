@@ -3,8 +3,8 @@
 //! Kafka: `RecordAccumulator`. All methods can be called from any thread. None of them blocks.
 //! buffer.memory limits the queued records.
 //!
-//! Lock order: all queues, a partition's queue, then the incomplete batches, then the buffer pool. Release all locks before
-//! waking a task.
+//! Lock order: all queues, a partition's queue, then the incomplete batches, then the buffer pool.
+//! Release all locks before waking a task.
 
 use std::fmt;
 use std::pin::Pin;
@@ -54,22 +54,25 @@ pub struct RecordAccumulator {
     pool: Arc<BufferPool>,
     signal: Arc<Signal>,
     incomplete: Arc<IncompleteBatches>,
-    /// An append locks it only for the first record of a partition, and for the first one with a new snapshot of a topic.
+    /// An append locks it only for the first record of a partition, and for the first one with a
+    /// new snapshot of a topic.
     queues: Mutex<AllQueues>,
     arrivals: Arrivals,
-    /// The number of running flushes. During a flush, batches are sent without waiting for linger.ms.
+    /// The number of running flushes. During a flush, batches are sent without waiting for
+    /// linger.ms.
     flushing: AtomicUsize,
-    /// Whether new records are refused. Checked under a partition's lock, so that no record is appended after
-    /// the last drain.
+    /// Whether new records are refused. Checked under a partition's lock, so that no record is
+    /// appended after the last drain.
     refusing: AtomicBool,
     refusal: Mutex<Option<AppendError>>,
 }
 
 impl RecordAccumulator {
-    /// Creates an empty accumulator. `signal` wakes the driver. `seed` initializes the choice of sticky
-    /// partitions.
+    /// Creates an empty accumulator. `signal` wakes the driver. `seed` initializes the choice of
+    /// sticky partitions.
     pub fn new(config: &ProducerConfig, signal: Arc<Signal>, seed: u64) -> Self {
-        let pool = Arc::new(BufferPool::new(config.buffer_memory, config.unavailable_memory_limit()));
+        let pool =
+            Arc::new(BufferPool::new(config.buffer_memory, config.unavailable_memory_limit()));
         Self {
             sticky_size: if config.partitioner_round_robin { 0 } else { config.batch_size },
             max_request_size: config.max_request_size,
@@ -90,9 +93,9 @@ impl RecordAccumulator {
 
     /// Queues a record for a partition of `topic`, which comes from the metadata.
     ///
-    /// `timestamp` is in milliseconds since the Unix epoch. `memory` comes from the wait after an earlier
-    /// [`Append::NeedsMemory`]. The cost per record is one copy and the partition's lock, without an allocation. Try
-    /// [`append_to_open`](Self::append_to_open) first.
+    /// `timestamp` is in milliseconds since the Unix epoch. `memory` comes from the wait after an
+    /// earlier [`Append::NeedsMemory`]. The cost per record is one copy and the partition's lock,
+    /// without an allocation. Try [`append_to_open`](Self::append_to_open) first.
     ///
     /// # Errors
     /// [`AppendError`]; the record is not queued.
@@ -107,7 +110,8 @@ impl RecordAccumulator {
         self.append_up_to(self.max_request_size, topic, record, timestamp, now, memory)
     }
 
-    /// Like [`append`](Self::append), with `max_size` in place of max.request.size. A record above that setting gets a request of its own.
+    /// Like [`append`](Self::append), with `max_size` in place of max.request.size. A record above
+    /// that setting gets a request of its own.
     ///
     /// # Errors
     /// The same as there.
@@ -127,17 +131,23 @@ impl RecordAccumulator {
             return self.append_to(queues, topic, record, timestamp, now, size, memory);
         }
         let queues = self.queues.lock().topic(topic);
-        // The topic remembers the queues of only one accumulator. Ignore the error if another one was first.
+        // The topic remembers the queues of only one accumulator. Ignore the error if another one
+        // was first.
         let _ = topic.client_state.set(Arc::<TopicQueues>::clone(&queues));
         self.append_to(&queues, topic, record, timestamp, now, size, memory)
     }
 
-    /// Queues a record if the partition has an open batch with room for it, which is the usual case. Otherwise returns
-    /// None without queuing the record: call [`append`](Self::append).
+    /// Queues a record if the partition has an open batch with room for it, which is the usual
+    /// case. Otherwise returns None without queuing the record: call [`append`](Self::append).
     ///
     /// This is the fast path. It needs no clock, and the compiler can inline it.
     #[inline]
-    pub fn append_to_open(&self, topic: &TopicInfo, record: &Record<'_>, timestamp: i64) -> Option<Delivery> {
+    pub fn append_to_open(
+        &self,
+        topic: &TopicInfo,
+        record: &Record<'_>,
+        timestamp: i64,
+    ) -> Option<Delivery> {
         let size = record.batch_size_upper_bound();
         if size > self.max_record_size || timestamp < 0 {
             return None;
@@ -158,7 +168,8 @@ impl RecordAccumulator {
         Some(Delivery::new(completion, appended.index, timestamp))
     }
 
-    /// Ends the linger time of the batch with this record, because its caller now waits for the result (behaviour accumulator_78).
+    /// Ends the linger time of the batch with this record, because its caller now waits for the
+    /// result (behaviour accumulator_78).
     pub fn end_linger(&self, delivery: &Delivery) {
         let batch = delivery.batch();
         let queue = self.queues.lock().known_queue(batch.topic(), batch.partition());
@@ -167,8 +178,8 @@ impl RecordAccumulator {
         }
     }
 
-    /// Returns a future that waits until all queued records are delivered or have failed. Until then, batches
-    /// do not wait for linger.ms.
+    /// Returns a future that waits until all queued records are delivered or have failed. Until
+    /// then, batches do not wait for linger.ms.
     pub fn flush(self: &Arc<Self>) -> Flush {
         self.flushing.fetch_add(1, Ordering::AcqRel);
         // See `is_urgent`.
@@ -198,8 +209,8 @@ impl RecordAccumulator {
         self.incomplete.metrics.get_or_init(|| Arc::clone(metrics));
     }
 
-    /// Sets the observer that is called when a batch is delivered or has failed. Call this before the first
-    /// record.
+    /// Sets the observer that is called when a batch is delivered or has failed. Call this before
+    /// the first record.
     pub fn set_observer(&self, observer: Arc<dyn BatchObserver>) {
         self.incomplete.set_observer(observer);
     }
@@ -215,7 +226,8 @@ impl RecordAccumulator {
         self.incomplete_batches() > 0 || self.incomplete.first_failure.lock().is_some()
     }
 
-    /// Sets the clock from which delivery.timeout.ms counts. It is read for each batch, not for each record. Call this before the first record.
+    /// Sets the clock from which delivery.timeout.ms counts. It is read for each batch, not for
+    /// each record. Call this before the first record.
     pub fn set_clock(&self, now: impl Fn() -> Instant + Send + Sync + 'static) {
         self.queues.lock().clock = AppendClock(Some(Arc::new(now)));
     }
@@ -230,8 +242,8 @@ impl RecordAccumulator {
         self.incomplete.unseen()
     }
 
-    /// Refuses new records with the error `why`. Queued records stay. Callers that wait for memory get the
-    /// error.
+    /// Refuses new records with the error `why`. Queued records stay. Callers that wait for memory
+    /// get the error.
     pub fn refuse(&self, why: AppendError) {
         {
             let mut refusal = self.refusal.lock();
@@ -241,15 +253,16 @@ impl RecordAccumulator {
             }
         }
         self.refusing.store(true, Ordering::Release);
-        // An append may have passed its check. Wait for it, because otherwise a close would see no batch and end before the record is
-        // queued.
+        // An append may have passed its check. Wait for it, because otherwise a close would see no
+        // batch and end before the record is queued.
         let queues = self.queues.lock().all();
         queues.iter().for_each(|queue| drop(queue.lock()));
         self.pool.close();
         self.signal.notify();
     }
 
-    /// Fails the records that the Sender has not taken with [`ProduceError::Closed`]. New records are still accepted.
+    /// Fails the records that the Sender has not taken with [`ProduceError::Closed`]. New records
+    /// are still accepted.
     pub fn purge(&self) {
         self.abort(&ProduceError::Closed);
         self.signal.notify();
@@ -262,8 +275,8 @@ impl RecordAccumulator {
 
     /// Fails all queued records. Call [`refuse`](Self::refuse) first, so that no records are added.
     pub(crate) fn abort(&self, error: &ProduceError) {
-        // A queue that is created later gets no records: its creator takes this lock, and then sees the
-        // refusal.
+        // A queue that is created later gets no records: its creator takes this lock, and then sees
+        // the refusal.
         let queues = self.queues.lock().all();
         for queue in queues {
             while let Some(batch) = queue.take() {
@@ -308,13 +321,14 @@ impl RecordAccumulator {
     ) -> Result<Append, AppendError> {
         let chosen = self.partition(queues, topic, record);
         let (partition, sticky) = chosen.ok_or_else(|| unknown_partition(topic, 0))?;
-        let queue =
-            &self.queue(queues, topic, partition).ok_or_else(|| unknown_partition(topic, partition))?;
+        let queue = &self
+            .queue(queues, topic, partition)
+            .ok_or_else(|| unknown_partition(topic, partition))?;
 
         // A wait may end without enough memory. Then try to reserve it below.
         let mut memory = memory.filter(|memory| memory.bytes() >= size);
-        // The memory may have been reserved for another partition. Moving it can wake other callers, so it is
-        // done before the lock is taken.
+        // The memory may have been reserved for another partition. Moving it can wake other
+        // callers, so it is done before the lock is taken.
         if let Some(memory) = memory.as_mut().filter(|memory| memory.account() != queue.id) {
             memory.move_to(queue.id);
         }
@@ -340,7 +354,8 @@ impl RecordAccumulator {
                     memory.expect_batch_of(expected);
                 }
                 let least = size.max(self.pool.limit_wanted(state.wanted_buffer(), queue.id));
-                let memory = memory.or_else(|| self.pool.try_reserve_batch(least, expected, queue.id));
+                let memory =
+                    memory.or_else(|| self.pool.try_reserve_batch(least, expected, queue.id));
                 let Some(memory) = memory else {
                     drop(state);
                     let wait = self.pool.wait(self.pool.charge_for(least), queue.id, sticky);
@@ -362,7 +377,8 @@ impl RecordAccumulator {
             return Err(AppendError::Closed);
         };
         batch.note_appends(&queue.clock, now);
-        let delivery = Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
+        let delivery =
+            Delivery::new(Arc::clone(batch.completer.completion()), appended.index, timestamp);
         let switch = sticky && self.count_sticky(&mut state, appended);
         drop(state);
 
@@ -370,15 +386,21 @@ impl RecordAccumulator {
         Ok(Append::Appended(delivery))
     }
 
-    /// Returns the record's partition, and whether the sticky partitioner chose it. None when the topic has
-    /// no partitions.
+    /// Returns the record's partition, and whether the sticky partitioner chose it. None when the
+    /// topic has no partitions.
     #[inline]
-    fn partition(&self, queues: &TopicQueues, topic: &TopicInfo, record: &Record<'_>) -> Option<(i32, bool)> {
+    fn partition(
+        &self,
+        queues: &TopicQueues,
+        topic: &TopicInfo,
+        record: &Record<'_>,
+    ) -> Option<(i32, bool)> {
         if let Some(partition) = record.partition {
             return Some((partition, false));
         }
         if !self.ignore_keys
-            && let Some(partition) = self.key_partitioner.partition(record.key, topic.partitions.len())
+            && let Some(partition) =
+                self.key_partitioner.partition(record.key, topic.partitions.len())
         {
             return Some((partition, false));
         }
@@ -387,7 +409,14 @@ impl RecordAccumulator {
 
     /// Completes an append after the partition's lock is released.
     #[inline]
-    fn appended(&self, queues: &TopicQueues, topic: &TopicInfo, partition: i32, switch: bool, notify: bool) {
+    fn appended(
+        &self,
+        queues: &TopicQueues,
+        topic: &TopicInfo,
+        partition: i32,
+        switch: bool,
+        notify: bool,
+    ) {
         if switch {
             queues.partitioner.switch(partition, topic);
         }
@@ -396,8 +425,8 @@ impl RecordAccumulator {
         }
     }
 
-    /// Counts the bytes that the sticky partitioner sent to the partition. Returns true after batch.size
-    /// bytes, when it must choose another partition (KIP-794).
+    /// Counts the bytes that the sticky partitioner sent to the partition. Returns true after
+    /// batch.size bytes, when it must choose another partition (KIP-794).
     #[inline]
     fn count_sticky(&self, state: &mut QueueState, appended: Appended) -> bool {
         state.sticky_bytes += appended.bytes;
@@ -420,15 +449,17 @@ impl RecordAccumulator {
         let batch = OpenBatch::new(memory, &self.pool, completer, now);
         let is_arrival = queue.open(state, batch);
 
-        // The Sender checks an active queue within linger.ms, which is early enough for the new batch.
+        // The Sender checks an active queue within linger.ms, which is early enough for the new
+        // batch.
         let would_be_late = is_arrival && self.arrivals.add(queue, now);
         would_be_late || self.linger.is_zero() || self.is_urgent()
     }
 
-    /// Whether a caller waits for a flush or for memory, so that a new batch must not linger (behaviour accumulator_22).
+    /// Whether a caller waits for a flush or for memory, so that a new batch must not linger
+    /// (behaviour accumulator_22).
     ///
-    /// That caller has woken the Sender, but perhaps before the batch was in its queue. With a fence on both sides, either the Sender
-    /// has seen the batch, or this thread sees the caller.
+    /// That caller has woken the Sender, but perhaps before the batch was in its queue. With a
+    /// fence on both sides, either the Sender has seen the batch, or this thread sees the caller.
     fn is_urgent(&self) -> bool {
         fence(Ordering::SeqCst);
         self.is_flushing() || self.pool.has_waiters()
@@ -452,17 +483,22 @@ impl RecordAccumulator {
         self.refusal.lock().clone().unwrap_or(AppendError::Closed)
     }
 
-    /// Returns the queues that the topic's snapshot remembers. This needs no map lookup and no reference
-    /// count.
+    /// Returns the queues that the topic's snapshot remembers. This needs no map lookup and no
+    /// reference count.
     #[inline]
     fn known_queues<'a>(&self, topic: &'a TopicInfo) -> Option<&'a TopicQueues> {
         let queues = topic.client_state.get()?.downcast_ref::<TopicQueues>()?;
         queues.serves(topic, owner_of(&self.pool)).then_some(queues)
     }
 
-    /// Returns the queue of a partition, and creates it for the first record. None if the topic has no such
-    /// partition.
-    fn queue(&self, queues: &TopicQueues, topic: &TopicInfo, partition: i32) -> Option<Arc<PartitionQueue>> {
+    /// Returns the queue of a partition, and creates it for the first record. None if the topic has
+    /// no such partition.
+    fn queue(
+        &self,
+        queues: &TopicQueues,
+        topic: &TopicInfo,
+        partition: i32,
+    ) -> Option<Arc<PartitionQueue>> {
         topic.partition(partition)?;
         if let Some(queue) = queues.known_queue(topic, partition) {
             return Some(Arc::clone(queue));
@@ -490,11 +526,15 @@ impl fmt::Debug for RecordAccumulator {
 
 #[cold]
 fn unknown_partition(topic: &TopicInfo, partition: i32) -> AppendError {
-    AppendError::UnknownPartition { topic: Arc::clone(&topic.name), partition, count: topic.partitions.len() }
+    AppendError::UnknownPartition {
+        topic: Arc::clone(&topic.name),
+        partition,
+        count: topic.partitions.len(),
+    }
 }
 
-/// Waits for the records that were queued when [`RecordAccumulator::flush`] was called. Returns an error if some were not
-/// delivered.
+/// Waits for the records that were queued when [`RecordAccumulator::flush`] was called. Returns an
+/// error if some were not delivered.
 pub struct Flush {
     accumulator: Arc<RecordAccumulator>,
     batches: AllComplete,

@@ -1,8 +1,9 @@
 //! [`SizeLimits`]: what the settings allow for batches and produce requests. The [`SizeController`] of a broker chooses within that.
 //!
-//! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker or the topic may not take them. So only an
-//! idempotent producer lets them grow: without sequence numbers, later batches would overtake the pieces of a refused one, and with acks=0
-//! the refusal would go unnoticed (behaviours accumulator_60, accumulator_64).
+//! Kafka's producer sends batches of batch.size. Larger ones are faster, but the link, the broker
+//! or the topic may not take them. So only an idempotent producer lets them grow: without sequence
+//! numbers, later batches would overtake the pieces of a refused one, and with acks=0 the refusal
+//! would go unnoticed (behaviours accumulator_60, accumulator_64).
 
 use milena_protocol::records::Compression;
 
@@ -50,7 +51,8 @@ impl Room {
 
 impl SizeLimits {
     pub(super) fn new(config: &ProducerConfig) -> Self {
-        let names = config.client.client_id.len() + config.transactional_id.as_ref().map_or(0, String::len);
+        let names =
+            config.client.client_id.len() + config.transactional_id.as_ref().map_or(0, String::len);
         let body_of = |request: usize| request.saturating_sub(REQUEST_OVERHEAD + names);
         let bounds = ProduceBounds {
             batch_size: config.batch_size,
@@ -64,9 +66,11 @@ impl SizeLimits {
         Self { bounds, max_queued_batch: config.batch_max_bytes.min(most) }
     }
 
-    /// Returns the size up to which a batch accepts records. The Sender cuts it if the limit for its broker is lower.
+    /// Returns the size up to which a batch accepts records. The Sender cuts it if the limit for
+    /// its broker is lower.
     pub(super) fn queued_batch(&self, topic: &str) -> usize {
-        let alone = self.bounds.initial_request.saturating_sub(topic_overhead(topic) + PARTITION_OVERHEAD);
+        let alone =
+            self.bounds.initial_request.saturating_sub(topic_overhead(topic) + PARTITION_OVERHEAD);
         alone.min(self.max_queued_batch)
     }
 

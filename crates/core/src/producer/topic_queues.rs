@@ -35,8 +35,9 @@ pub(super) struct AllQueues {
 
 /// The queues of one topic.
 ///
-/// When a topic gets more partitions, it gets a larger table, while callers with an older snapshot still use the smaller one. So only
-/// [`AllQueues::queue`] may create queues: two queues for one partition would break its order.
+/// When a topic gets more partitions, it gets a larger table, while callers with an older snapshot
+/// still use the smaller one. So only [`AllQueues::queue`] may create queues: two queues for one
+/// partition would break its order.
 #[derive(Debug)]
 pub(super) struct TopicQueues {
     /// The accumulator that owns the queues. Needed because producers may share a topic snapshot.
@@ -68,7 +69,8 @@ impl AllQueues {
         self.queues.iter().flatten().cloned().collect()
     }
 
-    /// Frees the unused topics whose queues are all empty and can be forgotten. Returns the ids of their queues.
+    /// Frees the unused topics whose queues are all empty and can be forgotten. Returns the ids of
+    /// their queues.
     pub(super) fn free_topics(
         &mut self,
         is_unused: impl Fn(&str) -> bool,
@@ -80,8 +82,8 @@ impl AllQueues {
                 return true;
             }
             let queues: Vec<_> = topic.partitions.iter().filter_map(OnceLock::get).collect();
-            let is_freed =
-                queues.iter().all(|queue| can_forget(queue.id)) && PartitionQueue::free_all(&queues);
+            let is_freed = queues.iter().all(|queue| can_forget(queue.id))
+                && PartitionQueue::free_all(&queues);
             if is_freed {
                 freed.extend(queues.iter().map(|queue| queue.id));
             }
@@ -99,7 +101,8 @@ impl AllQueues {
         self.topics.get(name)
     }
 
-    /// The queue of a partition. `None` if no record was sent to the partition, or if its topic was freed.
+    /// The queue of a partition. `None` if no record was sent to the partition, or if its topic was
+    /// freed.
     pub(super) fn known_queue(&self, topic: &str, partition: i32) -> Option<Arc<PartitionQueue>> {
         let place = self.topics.get(topic)?.partitions.get(usize::try_from(partition).ok()?)?;
         place.get().cloned()
@@ -126,7 +129,11 @@ impl AllQueues {
     }
 
     /// The queue of a partition. Creates it if necessary.
-    pub(super) fn queue(&mut self, topic: &TopicInfo, partition: i32) -> Option<Arc<PartitionQueue>> {
+    pub(super) fn queue(
+        &mut self,
+        topic: &TopicInfo,
+        partition: i32,
+    ) -> Option<Arc<PartitionQueue>> {
         let queues = self.topic(topic);
         let place = queues.partitions.get(usize::try_from(partition).ok()?)?;
         let queue = place.get_or_init(|| {
@@ -166,14 +173,19 @@ impl TopicQueues {
 
     /// The queue of a partition. `None` if no record was sent to the partition.
     #[inline]
-    pub(super) fn known_queue(&self, topic: &TopicInfo, partition: i32) -> Option<&Arc<PartitionQueue>> {
+    pub(super) fn known_queue(
+        &self,
+        topic: &TopicInfo,
+        partition: i32,
+    ) -> Option<&Arc<PartitionQueue>> {
         topic.partition(partition)?;
         self.partitions.get(usize::try_from(partition).ok()?)?.get()
     }
 
     /// Stores a queue from [`AllQueues::queue`].
     pub(super) fn remember(&self, queue: &Arc<PartitionQueue>) {
-        let place = usize::try_from(queue.partition).ok().and_then(|place| self.partitions.get(place));
+        let place =
+            usize::try_from(queue.partition).ok().and_then(|place| self.partitions.get(place));
         if let Some(place) = place {
             place.get_or_init(|| Arc::clone(queue));
         }
@@ -190,7 +202,8 @@ mod tests {
     #[test]
     fn all_snapshots_of_a_topic_have_the_same_queues() {
         let topic = |partitions| {
-            let partitions = (0..partitions).map(|id| PartitionInfo::unknown("t".into(), id)).collect();
+            let partitions =
+                (0..partitions).map(|id| PartitionInfo::unknown("t".into(), id)).collect();
             TopicInfo::new("t".into(), Uuid::ZERO, false, partitions)
         };
         let mut queues = AllQueues::new(&ProducerConfig::default(), 1, 0);

@@ -36,22 +36,31 @@ impl From<Undelivered> for Error {
 
 impl Undelivered {
     /// Adds failed records to `total`.
-    pub(super) fn add(total: &mut Option<Self>, records: usize, error: &ProduceError, maybe_written: bool) {
-        let total = total.get_or_insert_with(|| Self { records: 0, error: error.clone(), maybe_written });
+    pub(super) fn add(
+        total: &mut Option<Self>,
+        records: usize,
+        error: &ProduceError,
+        maybe_written: bool,
+    ) {
+        let total =
+            total.get_or_insert_with(|| Self { records: 0, error: error.clone(), maybe_written });
         total.records += records;
         total.maybe_written |= maybe_written;
     }
 }
 
-/// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by topic.
+/// Failed records whose [`Delivery`](super::Delivery) was dropped before its result was read, by
+/// topic.
 ///
-/// The count may be slightly off when deliveries are dropped in the moment in which their batch fails.
+/// The count may be slightly off when deliveries are dropped in the moment in which their batch
+/// fails.
 #[derive(Debug, Default)]
 pub(crate) struct UnseenFailures {
     topics: Mutex<BTreeMap<Arc<str>, TopicFailures>>,
     /// Whether there are failures since the driver last checked.
     has_new_failures: AtomicBool,
-    /// All failed records whose error was not read, including those with a `Delivery`. This number is exact.
+    /// All failed records whose error was not read, including those with a `Delivery`. This number
+    /// is exact.
     unread: Mutex<Option<Undelivered>>,
 }
 
@@ -98,7 +107,8 @@ impl UnseenFailures {
         self.has_new_failures.store(true, Ordering::Release);
     }
 
-    /// Warns about each topic with new failures, unless it did so less than a second ago. Returns when to call again.
+    /// Warns about each topic with new failures, unless it did so less than a second ago. Returns
+    /// when to call again.
     fn warn(&self, now: Instant) -> Instant {
         if !self.has_new_failures.load(Ordering::Acquire) {
             return Instant::FAR_FUTURE;
@@ -116,7 +126,11 @@ impl UnseenFailures {
             is_new
         });
         self.has_new_failures.store(!topics.is_empty(), Ordering::Release);
-        topics.values().map(|failures| failures.next_warning_at).min().unwrap_or(Instant::FAR_FUTURE)
+        topics
+            .values()
+            .map(|failures| failures.next_warning_at)
+            .min()
+            .unwrap_or(Instant::FAR_FUTURE)
     }
 }
 
@@ -142,7 +156,8 @@ impl<S> RequestManager<S> for UnseenFailuresLog {
 impl Drop for UnseenFailuresLog {
     /// Logs the failures since the last warning, including those from closing the producer.
     fn drop(&mut self) {
-        for (topic, failures) in self.0.topics.lock().iter_mut().filter(|(_, failures)| failures.records > 0)
+        for (topic, failures) in
+            self.0.topics.lock().iter_mut().filter(|(_, failures)| failures.records > 0)
         {
             failures.warn(topic);
         }
@@ -173,7 +188,10 @@ mod tests {
             assert_eq!(unseen(&incomplete), expected[0], "records whose delivery was dropped");
             assert!(read.result().is_some() && read.result().is_some());
             drop((read, dropped));
-            assert_eq!(incomplete.unseen().unread().map_or(0, |unread| unread.records), expected[1]);
+            assert_eq!(
+                incomplete.unseen().unread().map_or(0, |unread| unread.records),
+                expected[1]
+            );
             assert_eq!(unseen(&incomplete), expected[1]);
         }
     }
@@ -185,7 +203,8 @@ mod tests {
             let incomplete = Arc::<IncompleteBatches>::default();
             let whole = incomplete.open("t".into(), 0);
             whole.set_records(3);
-            let delivery = has_delivery.then(|| Delivery::new(Arc::clone(whole.completion()), 0, 0));
+            let delivery =
+                has_delivery.then(|| Delivery::new(Arc::clone(whole.completion()), 0, 0));
             let piece = whole.piece();
             piece.set_records(3);
             let completion = Arc::clone(piece.completion());
@@ -209,15 +228,24 @@ mod tests {
         let later = start + WARN_INTERVAL / 2;
         assert_eq!(failures.warn(later), start + WARN_INTERVAL, "it waits");
         assert_eq!(failures.warn(start + WARN_INTERVAL), start + 2 * WARN_INTERVAL);
-        assert_eq!(failures.warn(start + 2 * WARN_INTERVAL), Instant::FAR_FUTURE, "nothing is left");
+        assert_eq!(
+            failures.warn(start + 2 * WARN_INTERVAL),
+            Instant::FAR_FUTURE,
+            "nothing is left"
+        );
     }
 
     #[test]
     fn total_may_be_written_if_any_part_may_be() {
         for parts in [[false, false], [true, false], [false, true]] {
             let mut total = None;
-            parts.iter().for_each(|part| Undelivered::add(&mut total, 2, &ProduceError::Closed, *part));
-            assert_eq!(total.map(|it| (it.records, it.maybe_written)), Some((4, parts.contains(&true))));
+            parts
+                .iter()
+                .for_each(|part| Undelivered::add(&mut total, 2, &ProduceError::Closed, *part));
+            assert_eq!(
+                total.map(|it| (it.records, it.maybe_written)),
+                Some((4, parts.contains(&true)))
+            );
         }
     }
 }

@@ -1,10 +1,12 @@
 //! [`WriteCheckManager`]: asks the brokers whether a topic exists and may be written, without sending a record.
 //!
-//! A processor checks its dead-letter topic with this before it joins its group. Kafka's producer has no counterpart.
+//! A processor checks its dead-letter topic with this before it joins its group. Kafka's producer
+//! has no counterpart.
 //!
-//! The check uses only Metadata, whose response lists the operations that the principal may perform on the topic (KIP-430). That needs no
-//! further ACL, because the permission to write includes the permission to describe. **Only a definite "no" is an error.** A broker that is
-//! down, too old, or silent about permissions must not keep a service from starting.
+//! The check uses only Metadata, whose response lists the operations that the principal may perform
+//! on the topic (KIP-430). That needs no further ACL, because the permission to write includes the
+//! permission to describe. **Only a definite "no" is an error.** A broker that is down, too old, or
+//! silent about permissions must not keep a service from starting.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,8 +25,9 @@ use crate::time::Instant;
 
 /// How long the check waits for one response before it passes without one.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the brokers must keep saying that the topic does not exist. A broker that creates topics on demand says that too, until the
-/// topic is there, and only a further ACL would reveal its settings.
+/// How long the brokers must keep saying that the topic does not exist. A broker that creates
+/// topics on demand says that too, until the topic is there, and only a further ACL would reveal
+/// its settings.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The bit of the operation WRITE in `topic_authorized_operations`.
@@ -45,36 +48,47 @@ pub(super) struct WriteCheck {
 
 impl WriteCheck {
     pub(super) fn new(topic: Arc<str>, slot: Slot<()>) -> Self {
-        Self { topic, slot, asks_for_permissions: true, missing_since: None, send_at: Instant::ORIGIN }
+        Self {
+            topic,
+            slot,
+            asks_for_permissions: true,
+            missing_since: None,
+            send_at: Instant::ORIGIN,
+        }
     }
 
     /// Returns the result of the check, or None if the brokers must be asked again.
     fn judge(&mut self, topic: &MetadataResponseTopic, now: Instant) -> Option<Result<()>> {
-        let refusal = |code, text: &str| Some(Err(Error::of_code(code, text).in_topic(&self.topic)));
+        let refusal =
+            |code, text: &str| Some(Err(Error::of_code(code, text).in_topic(&self.topic)));
         let not_authorized =
             "not authorized to write to it: grant the producer's principal WRITE on that topic";
 
-        // A principal that sees a topic has at least one permission on it, so any other value means that the broker does not tell.
+        // A principal that sees a topic has at least one permission on it, so any other value means
+        // that the broker does not tell.
         let operations = topic.topic_authorized_operations;
         let lacks_permission = operations > 0 && operations & WRITE_PERMISSION == 0;
         match topic.error_code {
             code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED => refusal(
                 code,
-                "not authorized to use it: create that topic if it is missing, and grant the producer's principal WRITE on it",
+                "not authorized to use it: create that topic if it is missing, and grant the \
+                 producer's principal WRITE on it",
             ),
             ErrorCode::NONE if lacks_permission => {
                 refusal(ErrorCode::TOPIC_AUTHORIZATION_FAILED, not_authorized)
             }
-            code @ ErrorCode::INVALID_TOPIC_EXCEPTION => {
-                refusal(code, "its name is invalid: use 1 to 249 of the characters a-z A-Z 0-9 . _ -")
-            }
+            code @ ErrorCode::INVALID_TOPIC_EXCEPTION => refusal(
+                code,
+                "its name is invalid: use 1 to 249 of the characters a-z A-Z 0-9 . _ -",
+            ),
             code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
                 if now < *self.missing_since.get_or_insert(now) + CREATION_TIMEOUT {
                     return None;
                 }
                 refusal(
                     code,
-                    "it does not exist, and the brokers have not created it on demand: create that topic",
+                    "it does not exist, and the brokers have not created it on demand: create \
+                     that topic",
                 )
             }
             _ => Some(Ok(())),
@@ -104,14 +118,16 @@ impl<S> RequestManager<S> for WriteCheckManager {
         self.unsent.retain(|check| !check.slot.is_abandoned());
 
         for check in self.unsent.extract_if(.., |check| check.send_at <= turn.now) {
-            let topic = MetadataRequestTopic { name: Some(check.topic.to_string()), ..Default::default() };
+            let topic =
+                MetadataRequestTopic { name: Some(check.topic.to_string()), ..Default::default() };
             let request = MetadataRequest {
                 topics: Some(vec![topic]),
                 allow_auto_topic_creation: self.may_create_topics,
                 include_topic_authorized_operations: check.asks_for_permissions,
                 ..Default::default()
             };
-            let oldest_version = if check.asks_for_permissions { VERSION_WITH_PERMISSIONS } else { 0 };
+            let oldest_version =
+                if check.asks_for_permissions { VERSION_WITH_PERMISSIONS } else { 0 };
             let request = Versioned::new(request).at_least(oldest_version);
             let request = UnsentRequest {
                 retries_lost: true,
@@ -138,7 +154,10 @@ impl<S> RequestManager<S> for WriteCheckManager {
             }
             Err(RequestFailure::Authentication(failure)) => Some(Err(failure.into())),
             Err(failure) => {
-                tracing::warn!("cannot check whether topic `{}` may be written: {failure}", check.topic);
+                tracing::warn!(
+                    "cannot check whether topic `{}` may be written: {failure}",
+                    check.topic
+                );
                 Some(Ok(()))
             }
         };

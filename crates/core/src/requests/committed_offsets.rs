@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milena_protocol::messages::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
-    OffsetFetchResponse, OffsetFetchResponseGroup,
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
+    OffsetFetchRequestTopics, OffsetFetchResponse, OffsetFetchResponseGroup,
 };
-use milena_protocol::{ApiKey, EncodeError, ErrorCode, Frame, Message, Uuid, VersionRange, encode_request};
+use milena_protocol::{
+    ApiKey, EncodeError, ErrorCode, Frame, Message, Uuid, VersionRange, encode_request,
+};
 
 use super::{by_topic, of_topic};
 use crate::cluster::TopicPartition;
@@ -77,11 +79,15 @@ impl TopicIds {
         all
     }
 
-    /// Returns the names that have two ids. A request has one id for a name, so an offset of the deleted topic could reach the new one.
-    pub(crate) fn ambiguous<'a>(topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>) -> BTreeSet<Arc<str>> {
+    /// Returns the names that have two ids. A request has one id for a name, so an offset of the
+    /// deleted topic could reach the new one.
+    pub(crate) fn ambiguous<'a>(
+        topics: impl Iterator<Item = (&'a Arc<str>, Uuid)>,
+    ) -> BTreeSet<Arc<str>> {
         let mut ids = BTreeMap::new();
         let known = topics.filter(|(_, id)| !id.is_zero());
-        let differing = known.filter(|(name, id)| ids.insert(*name, *id).is_some_and(|other| other != *id));
+        let differing =
+            known.filter(|(name, id)| ids.insert(*name, *id).is_some_and(|other| other != *id));
         differing.map(|(name, _)| Arc::clone(name)).collect()
     }
 
@@ -144,7 +150,8 @@ pub(crate) struct FetchOffsets {
 }
 
 impl FetchOffsets {
-    /// Asks for sorted partitions of one group. The broker returns a retriable error while a transaction with such an offset is open.
+    /// Asks for sorted partitions of one group. The broker returns a retriable error while a
+    /// transaction with such an offset is open.
     ///
     /// With the id and the epoch of a `member`, the coordinator checks them (KIP-848).
     pub(crate) fn of_partitions<'a>(
@@ -153,10 +160,13 @@ impl FetchOffsets {
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
         topic_ids: &TopicIds,
     ) -> Self {
-        let topics =
-            by_topic(partitions.into_iter().map(|at| (at, at.partition))).map(|(name, partition_indexes)| {
-                OffsetFetchRequestTopics { topic_id: topic_ids.id(&name), name, partition_indexes }
-            });
+        let topics = by_topic(partitions.into_iter().map(|at| (at, at.partition))).map(
+            |(name, partition_indexes)| OffsetFetchRequestTopics {
+                topic_id: topic_ids.id(&name),
+                name,
+                partition_indexes,
+            },
+        );
         let group = OffsetFetchRequestGroup {
             group_id: group_id.to_owned(),
             member_id: member.map(|(id, _)| id.to_owned()),
@@ -170,12 +180,14 @@ impl FetchOffsets {
 
     /// Asks for all offsets of groups. Read the response with [`offsets_of_group`].
     pub(crate) fn of_groups(ids: Vec<String>) -> Self {
-        let group = |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
+        let group =
+            |group_id| OffsetFetchRequestGroup { group_id, topics: None, ..Default::default() };
         let versions = VersionRange::new(FETCH_WITH_GROUPS, LAST_WITH_TOPIC_NAMES);
         Self { groups: ids.into_iter().map(group).collect(), requires_stable: false, versions }
     }
 
-    /// Asks a broker that does not support [`of_groups`](Self::of_groups) for all offsets of one group.
+    /// Asks a broker that does not support [`of_groups`](Self::of_groups) for all offsets of one
+    /// group.
     pub(crate) fn of_one_group(id: String) -> Self {
         let versions = VersionRange::new(FETCH_ALL_TOPICS, FETCH_WITH_GROUPS - 1);
         Self { versions, ..Self::of_groups(vec![id]) }
@@ -195,16 +207,23 @@ impl OutboundRequest for FetchOffsets {
         self.versions
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         let require_stable = self.requires_stable && version >= FETCH_STABLE;
-        let mut request =
-            OffsetFetchRequest { groups: self.groups.clone(), require_stable, ..Default::default() };
+        let mut request = OffsetFetchRequest {
+            groups: self.groups.clone(),
+            require_stable,
+            ..Default::default()
+        };
         if version < FETCH_WITH_GROUPS
             && let Some(group) = request.groups.pop()
         {
-            let topic = |OffsetFetchRequestTopics { name, partition_indexes, .. }| OffsetFetchRequestTopic {
-                name,
-                partition_indexes,
+            let topic = |OffsetFetchRequestTopics { name, partition_indexes, .. }| {
+                OffsetFetchRequestTopic { name, partition_indexes }
             };
             request.group_id = group.group_id;
             request.topics = group.topics.map(|topics| topics.into_iter().map(topic).collect());
@@ -214,7 +233,8 @@ impl OutboundRequest for FetchOffsets {
 }
 
 /// The coordinator's result for each partition of a group. `None` if there is no committed offset.
-pub(crate) type FetchedOffsets = BTreeMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
+pub(crate) type FetchedOffsets =
+    BTreeMap<TopicPartition, Result<Option<OffsetAndMetadata>, ErrorCode>>;
 
 /// Reads the partitions of one topic. They have the same fields in all versions, but two types.
 macro_rules! offsets_of_topic {
@@ -223,8 +243,12 @@ macro_rules! offsets_of_topic {
             let (offset, epoch) = (entry.committed_offset, entry.committed_leader_epoch);
             let (leader_epoch, metadata) =
                 ((epoch >= 0).then_some(epoch), entry.metadata.unwrap_or_default());
-            let found = (offset >= 0).then_some(OffsetAndMetadata { offset, leader_epoch, metadata });
-            (entry.partition_index, if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) })
+            let found =
+                (offset >= 0).then_some(OffsetAndMetadata { offset, leader_epoch, metadata });
+            (
+                entry.partition_index,
+                if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) },
+            )
         })
     };
 }
@@ -263,7 +287,10 @@ pub(crate) fn offsets_of_group(
     }
     let mut offsets = FetchedOffsets::new();
     for topic in group.topics {
-        offsets.extend(offsets_of_topic!(topic_ids.name(topic.name, topic.topic_id), topic.partitions));
+        offsets.extend(offsets_of_topic!(
+            topic_ids.name(topic.name, topic.topic_id),
+            topic.partitions
+        ));
     }
     Ok(offsets)
 }
@@ -276,7 +303,8 @@ mod tests {
     fn name_with_two_ids_is_ambiguous() {
         let (t, u): (Arc<str>, Arc<str>) = ("t".into(), "u".into());
         let (old, new) = (Uuid([1; 16]), Uuid([2; 16]));
-        let topics = [(&t, old), (&t, Uuid::ZERO), (&t, new), (&u, Uuid::ZERO), (&u, old), (&u, old)];
+        let topics =
+            [(&t, old), (&t, Uuid::ZERO), (&t, new), (&u, Uuid::ZERO), (&u, old), (&u, old)];
         assert!(TopicIds::ambiguous(topics.into_iter()).iter().eq([&t]));
     }
 }

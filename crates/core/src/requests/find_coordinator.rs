@@ -23,21 +23,25 @@ pub enum CoordinatorType {
 }
 
 impl CoordinatorType {
-    /// What to check if lookups keep returning COORDINATOR_NOT_AVAILABLE. A coordinator is the leader of a partition of an internal topic,
-    /// which brokers cannot create while there are fewer of them than its replication factor.
+    /// What to check if lookups keep returning COORDINATOR_NOT_AVAILABLE. A coordinator is the
+    /// leader of a partition of an internal topic, which brokers cannot create while there are
+    /// fewer of them than its replication factor.
     pub(crate) fn unavailability_advice(self) -> &'static str {
         match self {
             Self::Group => {
-                "Check that the topic __consumer_offsets exists and has leaders. Creating it needs as many brokers as their \
-                 setting offsets.topic.replication.factor says, which is 3 by default"
+                "Check that the topic __consumer_offsets exists and has leaders. Creating it \
+                 needs as many brokers as their setting offsets.topic.replication.factor says, \
+                 which is 3 by default"
             }
             Self::Transaction => {
-                "Check that the topic __transaction_state exists and has leaders. Creating it needs as many brokers as their \
-                 setting transaction.state.log.replication.factor says, which is 3 by default"
+                "Check that the topic __transaction_state exists and has leaders. Creating it \
+                 needs as many brokers as their setting transaction.state.log.replication.factor \
+                 says, which is 3 by default"
             }
             Self::Share => {
-                "Check that the topic __share_group_state exists and has leaders. Creating it needs as many brokers as their \
-                 setting share.coordinator.state.topic.replication.factor says, which is 3 by default"
+                "Check that the topic __share_group_state exists and has leaders. Creating it \
+                 needs as many brokers as their setting \
+                 share.coordinator.state.topic.replication.factor says, which is 3 by default"
             }
         }
     }
@@ -82,10 +86,19 @@ impl OutboundRequest for FindCoordinators {
         VersionRange { min, ..FindCoordinatorRequest::VERSIONS }
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         let key_type = self.0 as i8;
         let request = if version >= FIND_WITH_KEYS {
-            FindCoordinatorRequest { key_type, coordinator_keys: self.1.clone(), ..Default::default() }
+            FindCoordinatorRequest {
+                key_type,
+                coordinator_keys: self.1.clone(),
+                ..Default::default()
+            }
         } else {
             FindCoordinatorRequest { key_type, key: self.1.concat(), ..Default::default() }
         };
@@ -93,7 +106,8 @@ impl OutboundRequest for FindCoordinators {
     }
 }
 
-/// Returns the entries of a response. Before [`FIND_WITH_KEYS`], there is one entry, and its key is empty.
+/// Returns the entries of a response. Before [`FIND_WITH_KEYS`], there is one entry, and its key is
+/// empty.
 pub(crate) fn coordinators_in(response: FindCoordinatorResponse, version: i16) -> Vec<Coordinator> {
     if version >= FIND_WITH_KEYS {
         return response.coordinators;

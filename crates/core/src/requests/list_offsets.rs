@@ -15,7 +15,8 @@ use crate::network::Versioned;
 pub struct OffsetAndTimestamp {
     /// The offset.
     pub offset: i64,
-    /// The record's timestamp in milliseconds since the Unix epoch; -1 if the offset was not found by a timestamp.
+    /// The record's timestamp in milliseconds since the Unix epoch; -1 if the offset was not found
+    /// by a timestamp.
     pub timestamp: i64,
     /// The leader epoch of the record, if known.
     pub leader_epoch: Option<i32>,
@@ -33,9 +34,13 @@ pub(crate) fn list_offsets_request<'a>(
     let entries = partitions.map(|(at, leader_epoch, timestamp)| {
         min_timestamp = timestamp.min(min_timestamp);
         let current_leader_epoch = leader_epoch.unwrap_or(-1);
-        (at, ListOffsetsPartition { partition_index: at.partition, current_leader_epoch, timestamp })
+        (
+            at,
+            ListOffsetsPartition { partition_index: at.partition, current_leader_epoch, timestamp },
+        )
     });
-    let topics = by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect();
+    let topics =
+        by_topic(entries).map(|(name, partitions)| ListOffsetsTopic { name, partitions }).collect();
     // An older broker would mistake a special timestamp value for a real time.
     let first_version = match min_timestamp {
         -3 => 7,
@@ -56,9 +61,16 @@ pub(crate) fn listed_offsets(
     response.topics.into_iter().flat_map(|topic| {
         of_topic(topic.name, topic.partitions, |entry| {
             let leader_epoch = (entry.leader_epoch >= 0).then_some(entry.leader_epoch);
-            let found = OffsetAndTimestamp { offset: entry.offset, timestamp: entry.timestamp, leader_epoch };
+            let found = OffsetAndTimestamp {
+                offset: entry.offset,
+                timestamp: entry.timestamp,
+                leader_epoch,
+            };
             let found = (entry.offset >= 0).then_some(found);
-            (entry.partition_index, if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) })
+            (
+                entry.partition_index,
+                if entry.error_code.is_ok() { Ok(found) } else { Err(entry.error_code) },
+            )
         })
     })
 }

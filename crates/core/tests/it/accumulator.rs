@@ -7,7 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_core::config::ProducerConfig;
 use milena_core::engine::{Command, Engine, Event};
-use milena_core::producer::{Append, AppendError, Delivery, MemoryWait, ProduceError, QueueId, Reservation};
+use milena_core::producer::{
+    Append, AppendError, Delivery, MemoryWait, ProduceError, QueueId, Reservation,
+};
 use milena_core::record::{Header, Record};
 use milena_protocol::records::Compression;
 use milena_protocol::{ApiKey, ErrorCode};
@@ -56,7 +58,11 @@ fn accumulator_75_linger_timer_is_aimed_early_but_never_turned_off() {
     for (setting, aimed_micros) in [(0, 0), (1, 500), (2, 1_000), (5, 4_000), (100, 99_000)] {
         let mut test = Test::warm(ProducerConfig { linger: ms(setting), ..config() }, 1, &[1]);
         let _delivery = test.send(0, "a");
-        assert_eq!(until_sent(&mut test), Duration::from_micros(aimed_micros), "linger.ms={setting}");
+        assert_eq!(
+            until_sent(&mut test),
+            Duration::from_micros(aimed_micros),
+            "linger.ms={setting}"
+        );
     }
 }
 
@@ -118,7 +124,8 @@ fn accumulator_22_flush_makes_all_batches_ready() {
     let mut context = Context::from_waker(Waker::noop());
     assert!(std::pin::Pin::new(&mut flush).poll(&mut context).is_pending());
     let _later = test.send_now(1, "sent while the flush is under way");
-    test.harness.run_until(secs(1), |_| std::pin::Pin::new(&mut flush).poll(&mut context).is_ready());
+    test.harness
+        .run_until(secs(1), |_| std::pin::Pin::new(&mut flush).poll(&mut context).is_ready());
     assert!(delivery.result().is_some(), "a flush ends after what was queued before it");
     drop(flush);
     test.settle();
@@ -214,7 +221,8 @@ fn accumulator_23_large_record_has_its_own_batch() {
 fn accumulator_23_records_of_mixed_sizes_are_written() {
     let config = ProducerConfig { batch_size: 100, max_request_size: 5_000, ..lingering() };
     let mut test = Test::warm(config, 1, &[1]);
-    let sent: Vec<_> = [10, 3_000, 10, 4_000, 10].iter().map(|size| test.send(0, &large(*size))).collect();
+    let sent: Vec<_> =
+        [10, 3_000, 10, 4_000, 10].iter().map(|size| test.send(0, &large(*size))).collect();
     for outcome in test.outcomes(sent) {
         outcome.expect("written");
     }
@@ -224,7 +232,8 @@ fn accumulator_23_records_of_mixed_sizes_are_written() {
 
 #[test]
 fn accumulator_24_each_drain_begins_with_another_partition() {
-    // A request has space for two batches, three partitions always have one, and only one request may be in flight.
+    // A request has space for two batches, three partitions always have one, and only one request
+    // may be in flight.
     let mut config = ProducerConfig { max_request_size: 4_000, batch_size: 1_000, ..config() };
     config.client.max_in_flight = 1;
     let mut test = Test::warm(config, 1, &[1, 1, 1]);
@@ -239,7 +248,8 @@ fn accumulator_24_each_drain_begins_with_another_partition() {
         }
     }
     let produced = test.produced();
-    let of = |request: usize| produced.iter().filter(move |p| p.request == request).map(|p| p.partition);
+    let of =
+        |request: usize| produced.iter().filter(move |p| p.request == request).map(|p| p.partition);
     let requests = produced[0].request..produced[17].request;
     let firsts: Vec<i32> = requests.clone().filter_map(|request| of(request).next()).collect();
     assert!(firsts.windows(2).all(|pair| pair[0] != pair[1]), "{firsts:?}");
@@ -247,20 +257,24 @@ fn accumulator_24_each_drain_begins_with_another_partition() {
     assert!(counts.iter().all(|count| count.abs_diff(counts[0]) <= 1), "none starves: {counts:?}");
 }
 
-/// Eight compressions can run at the same time. Here each batch is one compression, and each partition has three batches.
+/// Eight compressions can run at the same time. Here each batch is one compression, and each
+/// partition has three batches.
 #[test]
 fn compression_takes_partitions_in_turn() {
     const PARTITIONS: usize = 24;
-    let config = ProducerConfig { compression: Compression::Lz4, max_request_size: 200_000, ..config() };
+    let config =
+        ProducerConfig { compression: Compression::Lz4, max_request_size: 200_000, ..config() };
     let mut test = Test::warm(config, 1, &[1; PARTITIONS]);
     let value = large(140_000);
     let sent = (0..PARTITIONS * 3).map(|n| test.send((n % PARTITIONS) as i32, &value)).collect();
     for outcome in test.outcomes(sent) {
         outcome.expect("written");
     }
-    // A request may contain another partition's second batch before the last partition's first batch.
+    // A request may contain another partition's second batch before the last partition's first
+    // batch.
     let order: Vec<i32> = test.produced().iter().map(|produced| produced.partition).collect();
-    let early: std::collections::BTreeSet<i32> = order.iter().take(PARTITIONS * 3 / 2).copied().collect();
+    let early: std::collections::BTreeSet<i32> =
+        order.iter().take(PARTITIONS * 3 / 2).copied().collect();
     assert_eq!(early.len(), PARTITIONS, "{order:?}");
 }
 
@@ -272,13 +286,18 @@ fn accumulator_24_batch_above_max_request_size_is_sent_alone() {
     let topic = test.topic();
     let value = large(1_040_000);
     let record = Record::to("t").partition(0).value(&value);
-    let Ok(Append::Appended(big)) = test.append(&topic, &record, 0) else { panic!("below max.request.size") };
+    let Ok(Append::Appended(big)) = test.append(&topic, &record, 0) else {
+        panic!("below max.request.size")
+    };
     let other = test.send(1, &large(20_000));
     for outcome in test.outcomes(vec![big, other]) {
         outcome.expect("written");
     }
     let produced = test.produced();
-    assert_ne!(produced[0].request, produced[1].request, "one request holds at most max.request.size");
+    assert_ne!(
+        produced[0].request, produced[1].request,
+        "one request holds at most max.request.size"
+    );
 }
 
 #[test]
@@ -326,7 +345,8 @@ fn accumulator_25_only_a_new_partition_has_a_short_backoff() {
 fn accumulator_25_retries_keep_their_order_and_bytes() {
     let mut test = Test::warm(config(), 1, &[1]);
     test.fault(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
-    let sent: Vec<_> = ["a", "b", "c", "d", "e"].iter().map(|value| test.send_now(0, value)).collect();
+    let sent: Vec<_> =
+        ["a", "b", "c", "d", "e"].iter().map(|value| test.send_now(0, value)).collect();
     assert_eq!(test.produced().len(), 5, "five in flight");
     for outcome in test.outcomes(sent) {
         outcome.expect("written");
@@ -335,7 +355,11 @@ fn accumulator_25_retries_keep_their_order_and_bytes() {
     let produced = test.produced();
     for again in &produced[5..] {
         let first = produced.iter().find(|p| p.header.base_sequence == again.header.base_sequence);
-        assert_eq!(first.map(|p| &p.bytes), Some(&again.bytes), "a retried batch has the same bytes");
+        assert_eq!(
+            first.map(|p| &p.bytes),
+            Some(&again.bytes),
+            "a retried batch has the same bytes"
+        );
     }
     assert!(produced.len() > 5);
 }
@@ -437,7 +461,8 @@ fn accumulator_26_too_large_record_fails_alone() {
     test.settle();
 }
 
-/// Sends ten large records. The first requests have these faults. Returns the number of errors and of records in the log.
+/// Sends ten large records. The first requests have these faults. Returns the number of errors and
+/// of records in the log.
 fn send_large_batch(faults: &[Fault]) -> (usize, usize) {
     let mut test = Test::warm(lingering(), 1, &[1]).with_proven_link();
     faults.iter().for_each(|fault| test.fault(fault.clone()));
@@ -456,13 +481,19 @@ fn accumulator_26_batch_above_segment_bytes_is_split() {
 #[test]
 fn accumulator_26_invalid_record_fails_only_its_piece() {
     let (errors, written) = send_large_batch(&vec![Fault::Refuse(ErrorCode::INVALID_RECORD); 2]);
-    assert!((1..5).contains(&errors) && errors + written == 10, "{errors} errors, {written} written");
+    assert!(
+        (1..5).contains(&errors) && errors + written == 10,
+        "{errors} errors, {written} written"
+    );
 }
 
 #[test]
 fn accumulator_26_batch_is_split_after_an_unknown_result() {
     for fault in [Fault::Lose, Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER)] {
-        assert_eq!(send_large_batch(&[fault, Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE)]), (0, 10));
+        assert_eq!(
+            send_large_batch(&[fault, Fault::Refuse(ErrorCode::MESSAGE_TOO_LARGE)]),
+            (0, 10)
+        );
     }
 }
 
@@ -598,7 +629,9 @@ fn accumulator_28_close_ends_the_wait_for_memory() {
 }
 
 /// The frame of the next produce request, before the driver writes it to a socket.
-fn hold_produce_frame(test: &mut Test) -> (milena_core::network::ConnectionId, milena_protocol::Frame) {
+fn hold_produce_frame(
+    test: &mut Test,
+) -> (milena_core::network::ConnectionId, milena_protocol::Frame) {
     test.harness.engine.poll(test.harness.now);
     loop {
         match test.harness.engine.poll_command().expect("a produce request") {
@@ -615,9 +648,12 @@ fn accumulator_29_buffer_is_reused_only_after_the_socket_write() {
     let mut first = test.send(0, &large(8_000));
     let (connection, frame) = hold_produce_frame(&mut test);
     let written = frame.to_bytes();
-    // The batch expires, its connection ends and its records fail. But the socket may still read the bytes.
-    test.harness
-        .schedule(secs(1), Event::Disconnected { connection, reason: "gone".to_owned(), is_hang_up: true });
+    // The batch expires, its connection ends and its records fail. But the socket may still read
+    // the bytes.
+    test.harness.schedule(
+        secs(1),
+        Event::Disconnected { connection, reason: "gone".to_owned(), is_hang_up: true },
+    );
     test.harness.peer.broker(1).silent = true;
     test.harness.advance(secs(60));
     assert!(matches!(first.result(), Some(Err(ProduceError::TimedOut { .. }))));
@@ -639,7 +675,10 @@ fn accumulator_29_buffers_are_reused() {
         let delivery = test.send(0, &large(8_000));
         let (_, frame) = hold_produce_frame(&mut test);
         addresses.push(
-            frame.chunks().max_by_key(|chunk| chunk.len()).map(|chunk: &Bytes| chunk.as_ptr() as usize),
+            frame
+                .chunks()
+                .max_by_key(|chunk| chunk.len())
+                .map(|chunk: &Bytes| chunk.as_ptr() as usize),
         );
         drop(frame);
         test.harness.disconnect(1, "so that it is sent again");
@@ -648,7 +687,8 @@ fn accumulator_29_buffers_are_reused() {
     assert_eq!(addresses[1], addresses[2]);
 }
 
-/// A burst leaves many buffers behind. Afterwards the producer sends one record of the same size every 100 ms, so it is never idle.
+/// A burst leaves many buffers behind. Afterwards the producer sends one record of the same size
+/// every 100 ms, so it is never idle.
 #[test]
 fn accumulator_82_busy_producer_frees_the_buffers_that_it_does_not_need() {
     let mut test = Test::warm(config(), 1, &[1; 50]);
@@ -703,9 +743,11 @@ fn accumulator_30_sticky_partition_switches_at_batch_size() {
         }
     }
     let (_last, whole) = runs.split_last().expect("some");
-    // A record has 97 or 98 bytes, so the eleventh one reaches 1,000. Two consecutive runs may use the same partition.
+    // A record has 97 or 98 bytes, so the eleventh one reaches 1,000. Two consecutive runs may use
+    // the same partition.
     assert!(whole.iter().all(|(_, count)| count % 11 == 0), "{runs:?}");
-    let used: std::collections::BTreeSet<i32> = runs.iter().map(|(partition, _)| *partition).collect();
+    let used: std::collections::BTreeSet<i32> =
+        runs.iter().map(|(partition, _)| *partition).collect();
     assert!(used.len() > 6, "{used:?}");
 }
 
@@ -767,7 +809,8 @@ fn field_07_full_buffer_is_not_reported_as_missing_metadata() {
 
 #[test]
 fn field_07_after_an_outage_all_memory_is_free_again() {
-    let mut config = ProducerConfig { buffer_memory: 64 << 10, delivery_timeout: secs(30), ..config() };
+    let mut config =
+        ProducerConfig { buffer_memory: 64 << 10, delivery_timeout: secs(30), ..config() };
     config.client.request_timeout = secs(5);
     let mut test = Test::warm(config, 2, &[1, 2]);
     let topic = test.topic();

@@ -1,7 +1,10 @@
-//! Checks that the producer allocates memory only per batch, not per record. The allocator counts for each thread, so other
-//! tests do not change the counts.
+//! Checks that the producer allocates memory only per batch, not per record. The allocator counts
+//! for each thread, so other tests do not change the counts.
 
-#![allow(unsafe_code, reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait")]
+#![allow(
+    unsafe_code,
+    reason = "counting allocations needs an allocator, and GlobalAlloc is an unsafe trait"
+)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -31,8 +34,8 @@ fn count_freed(bytes: usize) {
     HELD.with(|held| held.set(held.get() - bytes as i64));
 }
 
-// SAFETY: every call is passed to the system's allocator unchanged. The counter is a thread-local cell without a destructor, which needs no
-// allocation.
+// SAFETY: every call is passed to the system's allocator unchanged. The counter is a thread-local
+// cell without a destructor, which needs no allocation.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         COUNT.with(|count| count.set(count.get() + 1));
@@ -86,14 +89,19 @@ fn records_cost_no_allocation_in_the_steady_state() {
         batches = test.shared.accumulator().incomplete_batches() - before_batches;
         test.harness.advance(ms(100));
         let before = COUNT.with(Cell::get);
-        let delivered = deliveries.iter_mut().filter_map(Delivery::result).filter(Result::is_ok).count();
+        let delivered =
+            deliveries.iter_mut().filter_map(Delivery::result).filter(Result::is_ok).count();
         assert_eq!(COUNT.with(Cell::get), before, "looking at outcomes allocates nothing");
         assert_eq!(delivered, RECORDS, "round {round}");
         deliveries.clear();
     }
-    // A batch allocates its completion, its entry in the list of incomplete batches, and the growth of its buffer.
+    // A batch allocates its completion, its entry in the list of incomplete batches, and the growth
+    // of its buffer.
     let allowed = 8 * batches as u64 + 8;
-    assert!(allocations <= allowed, "{allocations} allocations for {RECORDS} records in {batches} batches");
+    assert!(
+        allocations <= allowed,
+        "{allocations} allocations for {RECORDS} records in {batches} batches"
+    );
 }
 
 #[test]
@@ -102,24 +110,29 @@ fn records_in_a_transaction_cost_no_further_allocation() {
         let (topic, record) = (test.topic(), Record::to("t").partition(0).value(&[b'v'; 100]));
         let before = COUNT.with(Cell::get);
         for _ in 0..RECORDS {
-            test.shared.transactions().inspect(|transactions| transactions.check_open().expect("open"));
+            test.shared
+                .transactions()
+                .inspect(|transactions| transactions.check_open().expect("open"));
             assert!(matches!(test.append(&topic, &record, 1), Ok(Append::Appended(_))));
         }
         let allocations = COUNT.with(Cell::get) - before;
         test.harness.advance(ms(100));
         allocations
     };
-    let (mut plain, mut transactional) = (Test::new(config(), 3, &[1, 2, 3]), TransactionTest::ready(2));
+    let (mut plain, mut transactional) =
+        (Test::new(config(), 3, &[1, 2, 3]), TransactionTest::ready(2));
     for round in 0..3 {
         transactional.begin();
-        // The buffers grow in other steps, because the batches of a transaction are cut at other sizes.
+        // The buffers grow in other steps, because the batches of a transaction are cut at other
+        // sizes.
         let (with, without) = (allocations_of(&mut transactional), allocations_of(&mut plain));
         assert!(with <= without + 16, "round {round}: {with} allocations instead of {without}");
         transactional.commit().expect("committed");
     }
 }
 
-/// The memory of an idle producer depends on the number of its partitions, not on the records that were sent.
+/// The memory of an idle producer depends on the number of its partitions, not on the records that
+/// were sent.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn idle_producer_holds_no_memory_for_batches() {
@@ -130,7 +143,8 @@ fn idle_producer_holds_no_memory_for_batches() {
         let mut test = Test::warm(config, 1, &[1; PARTITIONS]);
         let value = "v".repeat(9_000);
         for _ in 0..rounds {
-            let sent = (0..PARTITIONS * 5).map(|n| test.send((n % PARTITIONS) as i32, &value)).collect();
+            let sent =
+                (0..PARTITIONS * 5).map(|n| test.send((n % PARTITIONS) as i32, &value)).collect();
             for outcome in test.outcomes(sent) {
                 outcome.expect("written");
             }
@@ -170,12 +184,18 @@ fn accumulator_68_queues_of_unused_topics_are_freed() {
     assert!(many < few + few / 10, "{many} bytes after 30 topics, {few} after 10");
 }
 
-/// Counts the allocations of the caller, of the driver and of the snapshot, in seconds with one batch each.
+/// Counts the allocations of the caller, of the driver and of the snapshot, in seconds with one
+/// batch each.
 #[test]
 fn metrics_06_reading_each_second_costs_nothing_per_record() {
     let allocations_with = |records: usize| {
         let mut test = Test::warm(
-            ProducerConfig { acks: Acks::None, idempotence: false, batch_size: 500_000, ..config() },
+            ProducerConfig {
+                acks: Acks::None,
+                idempotence: false,
+                batch_size: 500_000,
+                ..config()
+            },
             1,
             &[1],
         );
@@ -185,7 +205,10 @@ fn metrics_06_reading_each_second_costs_nothing_per_record() {
         for second in 1..=10 {
             (0..records).for_each(|_| drop(test.send_to(&topic, 0, "v")));
             test.harness.advance(ms(1000));
-            assert_eq!(test.metrics().get("record-send-total"), Some((1 + second * records) as f64));
+            assert_eq!(
+                test.metrics().get("record-send-total"),
+                Some((1 + second * records) as f64)
+            );
         }
         COUNT.with(Cell::get) - before
     };

@@ -11,16 +11,24 @@ use milena_core::engine::Event;
 use milena_core::metadata::{AuthenticationWatch, MetadataError, MetadataWait};
 use milena_core::producer::ProduceError;
 use milena_core::time::Instant;
-use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse};
+use milena_protocol::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeResponse,
+};
 use milena_protocol::{ApiKey, ErrorCode, VersionRange};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::support::producer::Test;
-use crate::support::{PeerRequest, Reach, Reply, TOKEN, Warnings, assert_gaps, ms, secs, subscribe};
+use crate::support::{
+    PeerRequest, Reach, Reply, TOKEN, Warnings, assert_gaps, ms, secs, subscribe,
+};
 
 /// A producer with SASL. All brokers are bootstrap addresses, and broker N leads partition N − 1.
-fn producer(brokers: i32, session: Duration, is_refused: impl FnMut(&PeerRequest) -> bool + 'static) -> Test {
+fn producer(
+    brokers: i32,
+    session: Duration,
+    is_refused: impl FnMut(&PeerRequest) -> bool + 'static,
+) -> Test {
     producer_with(crate::support::producer::config(), brokers, session, is_refused)
 }
 
@@ -72,7 +80,8 @@ fn wait_for_topic(test: &mut Test, limit: Duration) -> Result<(), MetadataError>
     outcome
 }
 
-/// Sends a record every 20 ms for 10 s, to a broker that takes 50 ms. Returns the number of connections that carried them.
+/// Sends a record every 20 ms for 10 s, to a broker that takes 50 ms. Returns the number of
+/// connections that carried them.
 fn produce_steadily(test: &mut Test) -> usize {
     test.harness.peer.broker(1).delay = ms(50);
     let values: Vec<_> = (0..500).map(|number| number.to_string()).collect();
@@ -101,10 +110,18 @@ fn security_16_login_follows_api_versions() {
         test.harness.peer.broker(1).api_versions = VersionRange::new(0, 3);
         test.harness.peer.broker(1).max_versions.insert(SaslAuthenticate as i16, version);
         wait_for_topic(&mut test, secs(1)).unwrap();
-        let requests: Vec<_> =
-            test.harness.peer.requests.iter().map(|request| (request.api, request.version)).collect();
+        let requests: Vec<_> = test
+            .harness
+            .peer
+            .requests
+            .iter()
+            .map(|request| (request.api, request.version))
+            .collect();
         assert_eq!(requests[0].0, ApiVersions, "answered with UNSUPPORTED_VERSION");
-        assert_eq!(requests[1..4], [(ApiVersions, 3), (SaslHandshake, 1), (SaslAuthenticate, version)]);
+        assert_eq!(
+            requests[1..4],
+            [(ApiVersions, 3), (SaslHandshake, 1), (SaslAuthenticate, version)]
+        );
     }
 }
 
@@ -132,7 +149,9 @@ fn security_12_missing_login_differs_from_a_restart() {
     for requires_login in [true, false] {
         let mut test = Test::new(crate::support::producer::config(), 1, &[1]);
         let mut first = Some(Reply::Disconnect);
-        test.harness.peer.script(ApiKey::Metadata, move |_, _| first.take().unwrap_or(Reply::AsUsual));
+        test.harness
+            .peer
+            .script(ApiKey::Metadata, move |_, _| first.take().unwrap_or(Reply::AsUsual));
         if requires_login {
             respond_handshakes(&mut test, ErrorCode::UNSUPPORTED_SASL_MECHANISM, &["PLAIN"]);
         }
@@ -148,11 +167,20 @@ fn security_29_login_is_repeated_with_nothing_in_flight() {
     let mut test = producer(1, secs(3), |_| false);
     assert_eq!(produce_steadily(&mut test), 1);
     let connection = test.harness.peer.asked(ApiKey::Produce)[0].connection;
-    let requests: Vec<_> =
-        test.harness.peer.requests.iter().filter(|request| request.connection == connection).collect();
-    let logins: Vec<_> = requests.windows(3).filter(|three| three[1].api == ApiKey::SaslHandshake).collect();
+    let requests: Vec<_> = test
+        .harness
+        .peer
+        .requests
+        .iter()
+        .filter(|request| request.connection == connection)
+        .collect();
+    let logins: Vec<_> =
+        requests.windows(3).filter(|three| three[1].api == ApiKey::SaslHandshake).collect();
     assert!(logins.len() >= 4, "{}", logins.len());
-    assert_eq!(test.metrics().get("successful-reauthentication-total"), Some((logins.len() - 1) as f64));
+    assert_eq!(
+        test.metrics().get("successful-reauthentication-total"),
+        Some((logins.len() - 1) as f64)
+    );
     for pair in logins.windows(2) {
         let [before, handshake, after] = pair[1] else { unreachable!("three requests") };
         let logged_in_at = pair[0][2].at + ms(51);
@@ -238,7 +266,8 @@ fn security_30_queued_records_fail_after_a_tls_error_until_tls_works() {
     for _ in 0..200 {
         for connection in [1, 2].map(|broker| test.harness.peer.connections_of(broker)).concat() {
             let reason = "the certificate has expired".to_owned();
-            test.harness.schedule(ms(0), Event::TlsFailed { connection, reason, is_wrong_protocol: false });
+            test.harness
+                .schedule(ms(0), Event::TlsFailed { connection, reason, is_wrong_protocol: false });
         }
         test.harness.advance(ms(1));
     }
@@ -253,7 +282,8 @@ fn security_30_queued_records_fail_after_a_tls_error_until_tls_works() {
 #[test]
 fn security_31_one_refusing_broker_delays_only_its_partition() {
     let spread_at = crate::support::START + secs(30);
-    let mut test = producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
+    let mut test =
+        producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
     // The refusal arrives long before the first success.
     test.harness.peer.broker(2).delay = ms(400);
     wait_for_topic(&mut test, secs(5)).unwrap();
@@ -267,7 +297,8 @@ fn security_31_one_refusing_broker_delays_only_its_partition() {
 #[test]
 fn security_31_old_refusal_does_not_count_in_a_later_outage() {
     let spread_at = crate::support::START + secs(30);
-    let mut test = producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
+    let mut test =
+        producer(2, Duration::ZERO, move |request| request.broker == 1 && request.at < spread_at);
     let (held_up, other) = (test.send(0, "held up"), test.send(1, "other"));
     test.outcome(other).unwrap();
     test.harness.advance(spread_at - test.harness.now);
@@ -278,7 +309,8 @@ fn security_31_old_refusal_does_not_count_in_a_later_outage() {
     assert!(test.outcome(held_up).is_ok());
 }
 
-/// Returns a producer that has logged in, whose connections have then ended, and whose logins fail while the flag is set.
+/// Returns a producer that has logged in, whose connections have then ended, and whose logins fail
+/// while the flag is set.
 fn locked_out_producer(brokers: i32, delivery_timeout: Duration) -> (Test, Rc<Cell<bool>>) {
     let mut config = crate::support::producer::config();
     config.set("delivery.timeout.ms", &delivery_timeout.as_millis().to_string()).expect("valid");
@@ -292,7 +324,8 @@ fn locked_out_producer(brokers: i32, delivery_timeout: Duration) -> (Test, Rc<Ce
     (test, is_locked_out)
 }
 
-/// The seed chooses the number of brokers, their delays, the lifetime of sessions, the recovery strategy and the length of the outage.
+/// The seed chooses the number of brokers, their delays, the lifetime of sessions, the recovery
+/// strategy and the length of the outage.
 #[test]
 fn security_69_no_record_fails_while_logins_fail_for_a_while() {
     for seed in 0..30 {
@@ -339,7 +372,10 @@ fn security_69_connections_share_a_backoff_of_up_to_ten_seconds() {
     let pauses: Vec<_> = gaps.filter(|gap| *gap > ms(500)).collect();
     assert!(pauses.len() >= 5, "{pauses:?}");
     assert!(pauses.iter().all(|pause| (secs(6)..ms(10_100)).contains(pause)), "{pauses:?}");
-    assert!(logins.len() - earlier_logins <= 5 * (pauses.len() + 1), "one login for each broker in a round");
+    assert!(
+        logins.len() - earlier_logins <= 5 * (pauses.len() + 1),
+        "one login for each broker in a round"
+    );
 }
 
 #[test]
@@ -376,7 +412,9 @@ fn security_70_poll_gets_the_error_after_two_minutes_while_records_wait() {
     test.harness.advance(secs(119));
     assert!(watch.poll_failure(&mut cx).is_pending());
     test.harness.advance(secs(12));
-    let Poll::Ready(failure) = watch.poll_failure(&mut cx) else { panic!("the failure was not reported") };
+    let Poll::Ready(failure) = watch.poll_failure(&mut cx) else {
+        panic!("the failure was not reported")
+    };
     assert_eq!(failure.code, Some(ErrorCode::SASL_AUTHENTICATION_FAILED));
     assert!(failure.text.ends_with("wrong password"), "{failure}");
 
@@ -385,7 +423,8 @@ fn security_70_poll_gets_the_error_after_two_minutes_while_records_wait() {
     assert_eq!(test.shared.metadata().authentication_failure(), None);
 }
 
-/// Neither the long backoff nor the two minutes of the refusing broker may count against the other one.
+/// Neither the long backoff nor the two minutes of the refusing broker may count against the other
+/// one.
 #[test]
 fn security_31_long_refusal_of_one_broker_does_not_delay_a_reconnect_to_another() {
     let mut config = crate::support::producer::config();
@@ -395,7 +434,8 @@ fn security_31_long_refusal_of_one_broker_does_not_delay_a_reconnect_to_another(
     test.outcome(other).unwrap();
     test.harness.advance(secs(200));
 
-    let (restarted_at, mut watch) = (test.harness.now, AuthenticationWatch::new(test.shared.metadata()));
+    let (restarted_at, mut watch) =
+        (test.harness.now, AuthenticationWatch::new(test.shared.metadata()));
     test.harness.disconnect(2, "restart");
     let delivery = test.send(1, "after the restart");
     test.outcome(delivery).unwrap();

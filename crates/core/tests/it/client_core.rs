@@ -1,11 +1,12 @@
-//! Tests of the client core: it finds brokers, retries requests, and passes results to the managers.
+//! Tests of the client core: it finds brokers, retries requests, and passes results to the
+//! managers.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use milena_core::client::{
-    ClientEngine, ClientHandle, Completion, CoordinatorKey, CoordinatorType, RequestManager, Target, Turn,
-    UnsentRequest,
+    ClientEngine, ClientHandle, Completion, CoordinatorKey, CoordinatorType, RequestManager,
+    Target, Turn, UnsentRequest,
 };
 use milena_core::engine::{Engine, Job};
 use milena_core::metadata::{MetadataChange, MetadataTopics};
@@ -13,7 +14,8 @@ use milena_core::network::{RequestFailure, RequestToken};
 use milena_core::time::Instant;
 use milena_protocol::messages::find_coordinator_response::Coordinator;
 use milena_protocol::messages::{
-    DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest, FindCoordinatorResponse,
+    DescribeClusterRequest, DescribeClusterResponse, FindCoordinatorRequest,
+    FindCoordinatorResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 
@@ -54,7 +56,9 @@ impl RequestManager<()> for Recorder {
             Ok(response) if log.retries.contains(&response.error_code) => {
                 turn.client.retry(completion, response.error_code, turn.now);
             }
-            outcome => log.completions.push((token, outcome.map(|response| response.controller_id))),
+            outcome => {
+                log.completions.push((token, outcome.map(|response| response.controller_id)))
+            }
         }
     }
 
@@ -85,10 +89,14 @@ impl Test {
         peer.cluster.create("t", &[1, 2]);
         peer.cluster.create("u", &[3]);
         peer.script(ApiKey::DescribeCluster, |request, _| {
-            request.respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+            request.respond(&DescribeClusterResponse {
+                controller_id: request.broker,
+                ..Default::default()
+            })
         });
         let logs = <[Arc<Mutex<Log>>; 2]>::default();
-        let (engine, handle) = ClientEngine::without_managers(&config(3), MetadataTopics::All, (), 1, START);
+        let (engine, handle) =
+            ClientEngine::without_managers(&config(3), MetadataTopics::All, (), 1, START);
         let [first, second] = logs.clone().map(Recorder);
         let mut harness = Harness::new(engine.with(first).with(second), peer);
         harness.run_until(secs(1), |harness| harness.engine.metadata().version() > 0);
@@ -121,18 +129,25 @@ fn completion_goes_to_the_manager_of_the_request() {
 #[test]
 fn hedged_request_takes_the_first_response() {
     let mut test = Test::new();
-    // The first broker does not respond, the second one responds late, and the third one immediately.
+    // The first broker does not respond, the second one responds late, and the third one
+    // immediately.
     let mut asked = Vec::new();
     test.harness.peer.script(ApiKey::DescribeCluster, move |request, _| {
         asked.push(request.broker);
-        let response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let response =
+            DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         let delay = [secs(20), secs(10)].get(asked.len() - 1).copied().unwrap_or_default();
         Reply::After(delay, Box::new(request.respond(&response)))
     });
     test.submit(Target::Any, |request| request.hedge_after = Some(ms(100)));
     test.harness.advance(ms(300));
-    let asked: Vec<i32> =
-        test.harness.peer.asked(ApiKey::DescribeCluster).iter().map(|request| request.broker).collect();
+    let asked: Vec<i32> = test
+        .harness
+        .peer
+        .asked(ApiKey::DescribeCluster)
+        .iter()
+        .map(|request| request.broker)
+        .collect();
     assert_eq!(asked.len(), 3, "each is asked once: {asked:?}");
     assert!(matches!(test.log().completions[..], [(_, Ok(broker))] if broker == asked[2]));
     test.harness.advance(secs(30));
@@ -145,7 +160,8 @@ fn retry_keeps_the_token_and_backs_off() {
     test.log().retries = vec![ErrorCode::COORDINATOR_LOAD_IN_PROGRESS];
     let mut errors = 2;
     test.harness.peer.script(ApiKey::DescribeCluster, move |request, _| {
-        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response =
+            DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if errors > 0 {
             errors -= 1;
             response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
@@ -170,7 +186,10 @@ fn coordinate(test: &mut Test, found: Result<i32, ErrorCode>) {
             error_code: found.err().unwrap_or_default(),
             ..Default::default()
         };
-        request.respond(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
+        request.respond(&FindCoordinatorResponse {
+            coordinators: vec![coordinator],
+            ..Default::default()
+        })
     });
 }
 
@@ -189,9 +208,14 @@ fn coordinator_is_looked_up_again_after_it_moved() {
     assert!(matches!(test.log().completions[..], [(_, Ok(2)), (_, Ok(2))]));
     assert_eq!(test.harness.peer.count(ApiKey::FindCoordinator), 1);
     test.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
-        let error_code = if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
+        let error_code =
+            if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         let controller_id = request.broker;
-        request.respond(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
+        request.respond(&DescribeClusterResponse {
+            controller_id,
+            error_code,
+            ..Default::default()
+        })
     });
     coordinate(&mut test, Ok(3));
     test.submit(group(), |_| {});
@@ -225,7 +249,9 @@ fn refused_coordinator_fails_the_request_at_once() {
     let log = test.log();
     let [(_, Err(failure))] = &log.completions[..] else { panic!("{log:?}") };
     assert!(
-        failure.to_string().starts_with("cannot find the coordinator of group `g`: GROUP_AUTHORIZATION"),
+        failure
+            .to_string()
+            .starts_with("cannot find the coordinator of group `g`: GROUP_AUTHORIZATION"),
         "{failure}"
     );
 }
@@ -245,7 +271,10 @@ fn deadline_ends_a_request_that_no_broker_answers() {
 fn metadata_change_names_the_topics_that_differ() {
     let mut test = Test::new();
     let first = test.log().changes.remove(0);
-    assert!(first.nodes_changed && first.topics.iter().map(|topic| &**topic).eq(["t", "u"]), "{first:?}");
+    assert!(
+        first.nodes_changed && first.topics.iter().map(|topic| &**topic).eq(["t", "u"]),
+        "{first:?}"
+    );
     test.harness.peer.cluster.move_leader("t", 1, 3);
     test.harness.advance(secs(301));
     test.harness.peer.cluster.topics.remove("u");
@@ -303,8 +332,10 @@ fn metadata_66_coordinator_outside_the_metadata_is_used() {
     test.harness.peer.broker(4).api_versions = milena_protocol::VersionRange::new(0, 4);
     test.harness.peer.broker(4).delay = ms(300);
     test.harness.peer.script(ApiKey::FindCoordinator, |request, _| {
-        let found = Coordinator { node_id: 4, host: "b4".to_owned(), port: 9092, ..Default::default() };
-        request.respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
+        let found =
+            Coordinator { node_id: 4, host: "b4".to_owned(), port: 9092, ..Default::default() };
+        request
+            .respond(&FindCoordinatorResponse { coordinators: vec![found], ..Default::default() })
     });
     test.submit(group(), |_| {});
     test.harness.advance(secs(3));
@@ -322,9 +353,14 @@ fn metadata_63_stale_coordinator_is_not_the_only_broker_asked() {
         request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
     });
     test.harness.peer.script(ApiKey::DescribeCluster, |request, _| {
-        let error_code = if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
+        let error_code =
+            if request.broker == 3 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         let controller_id = request.broker;
-        request.respond(&DescribeClusterResponse { controller_id, error_code, ..Default::default() })
+        request.respond(&DescribeClusterResponse {
+            controller_id,
+            error_code,
+            ..Default::default()
+        })
     });
     test.submit(group(), |_| {});
     test.harness.advance(secs(2));

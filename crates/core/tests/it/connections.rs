@@ -16,7 +16,9 @@ use milena_protocol::messages::{
 };
 use milena_protocol::{ApiKey, VersionRange};
 
-use crate::support::{Bare, Client, Harness, Peer, Reach, Reply, assert_gaps, config, ms, named, secs};
+use crate::support::{
+    Bare, Client, Harness, Peer, Reach, Reply, assert_gaps, config, ms, named, secs,
+};
 
 fn ip(last: u8) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, 0, 1, last))
@@ -94,7 +96,8 @@ fn connections_15_setup_timeout_grows_after_failed_connects() {
     assert_gaps(&attempt_gaps(&mut harness, secs(150)), &[11_000, 21_000, 31_000, 31_000]);
     // After a successful connect the timeout is short again.
     harness.peer.broker(1).reach = Reach::Accepts;
-    harness.run_until(secs(60), |h| h.engine.network.state(1) == ConnectionState::CheckingApiVersions);
+    harness
+        .run_until(secs(60), |h| h.engine.network.state(1) == ConnectionState::CheckingApiVersions);
     harness.peer.broker(1).reach = Reach::BlackHole;
     harness.advance(secs(2));
     assert_gaps(&attempt_gaps(&mut harness, secs(40)), &[21_000]);
@@ -116,7 +119,8 @@ fn connections_16_name_is_resolved_again_after_all_addresses() {
     harness.run_until(secs(1), |h| h.engine.network.is_ready(1, h.now));
     assert_eq!(tried(&harness), [address(1), address(2), address(3)]);
     assert_eq!(harness.peer.resolves.len(), 1);
-    // Two refused connections, one successful one and a handshake, without backoff between the addresses.
+    // Two refused connections, one successful one and a handshake, without backoff between the
+    // addresses.
     assert_eq!(harness.now, crate::support::START + ms(4));
 
     harness.peer.add_address(1, address(3)).reach = Reach::Refuses;
@@ -159,10 +163,15 @@ fn connections_17_new_address_resets_the_connection_state() {
     pure.refresh();
     harness.engine.network.set_nodes(pure.metadata.cluster(), now);
     harness.poll();
-    // The old socket is closed immediately, and its requests have failed. The other node is not affected.
+    // The old socket is closed immediately, and its requests have failed. The other node is not
+    // affected.
     assert_eq!(harness.peer.closes, [(now, Peer::address(1))]);
-    let failed =
-        harness.engine.completions.iter().find(|completion| completion.token == token).expect("failed");
+    let failed = harness
+        .engine
+        .completions
+        .iter()
+        .find(|completion| completion.token == token)
+        .expect("failed");
     assert!(matches!(failed.result, Err(RequestFailure::Disconnected { .. })));
     assert!(harness.engine.network.is_ready(2, now));
     harness.run_until(secs(1), |h| h.engine.network.is_ready(1, h.now));
@@ -194,11 +203,14 @@ fn connections_18_throttled_broker_is_not_selected() {
 #[test]
 fn connections_18_throttle_time_of_a_response_delays_requests() {
     let mut peer = Peer::new(1);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| {
+        request.respond(&DescribeClusterResponse::default())
+    });
     let mut client = Client::connected(peer, &config(1));
     let deadline = client.harness.now + secs(5);
     let request = DescribeClusterRequest::default();
-    let mut pending = client.handle.submit(Target::Node(1), request, deadline, RetryPolicy::never());
+    let mut pending =
+        client.handle.submit(Target::Node(1), request, deadline, RetryPolicy::never());
     client.harness.run_until(secs(1), |_| pending.try_take().is_some());
     client.harness.advance(secs(5));
     client.harness.peer.script(ApiKey::Metadata, |request, cluster| {
@@ -222,14 +234,18 @@ fn connections_19_timeout_fails_all_requests_in_order() {
     harness.peer.broker(1).silent = true;
     let sent_at = harness.now;
     let timeouts = [secs(20), secs(5), secs(30)];
-    let tokens: Vec<RequestToken> =
-        timeouts.iter().map(|t| harness.engine.send(1, MetadataRequest::default(), *t, sent_at)).collect();
+    let tokens: Vec<RequestToken> = timeouts
+        .iter()
+        .map(|t| harness.engine.send(1, MetadataRequest::default(), *t, sent_at))
+        .collect();
     harness.run_until(secs(60), |h| !h.engine.completions.is_empty());
     assert_eq!(harness.now, sent_at + secs(5), "the shortest timeout decides");
     let completions = &harness.engine.completions;
     assert_eq!(completions.iter().map(|completion| completion.token).collect::<Vec<_>>(), tokens);
-    let timed_out: Vec<bool> =
-        completions.iter().map(|c| matches!(c.result, Err(RequestFailure::TimedOut { .. }))).collect();
+    let timed_out: Vec<bool> = completions
+        .iter()
+        .map(|c| matches!(c.result, Err(RequestFailure::TimedOut { .. })))
+        .collect();
     assert_eq!(timed_out, [false, true, false]);
     let text = completions[1].result.as_ref().expect_err("timed out").to_string();
     assert_eq!(text, "no answer from b1:9092 within 5s");
@@ -308,12 +324,13 @@ fn connections_20_error_explains_disconnects_in_the_handshake() {
     harness.peer.script(ApiKey::ApiVersions, |_, _| Reply::Disconnect);
     harness.engine.wanted = vec![1];
     harness.run_until(secs(2), |h| h.peer.count(ApiKey::ApiVersions) == 5);
-    // A broker that restarts also closes the connection. So the client tries the newest version again.
+    // A broker that restarts also closes the connection. So the client tries the newest version
+    // again.
     assert_eq!(asked_in(&harness), [newest, 0, newest, 0, newest]);
     assert_eq!(
         harness.engine.changes.iter().rev().find_map(NodeStateChange::failure).expect("it failed"),
-        "cannot connect to b1:9092: no response to ApiVersions (connection reset by peer): is this the \
-         listener of a Kafka broker without TLS?"
+        "cannot connect to b1:9092: no response to ApiVersions (connection reset by peer): is \
+         this the listener of a Kafka broker without TLS?"
     );
 }
 
@@ -372,14 +389,19 @@ fn connections_21_metadata_request_prefers_responsive_brokers() {
     for _ in 0..2 {
         harness.engine.send(3, MetadataRequest::default(), secs(30), now);
     }
-    let asks =
-        |harness: &mut Harness<Bare>| harness.engine.network.least_loaded_node(now).map(|found| found.node);
+    let asks = |harness: &mut Harness<Bare>| {
+        harness.engine.network.least_loaded_node(now).map(|found| found.node)
+    };
     for _ in 0..10 {
         assert_eq!(asks(&mut harness), Some(1));
     }
     harness.engine.network.throttle(1, secs(60), now);
     for _ in 0..10 {
-        assert_eq!(asks(&mut harness), Some(3), "the responsive broker, although it has more requests");
+        assert_eq!(
+            asks(&mut harness),
+            Some(3),
+            "the responsive broker, although it has more requests"
+        );
     }
     // A request to the suspected broker would have to wait for its earlier responses.
     harness.engine.network.throttle(3, secs(60), now);
@@ -406,7 +428,8 @@ fn address_of(n: usize) -> SocketAddr {
     address(u8::try_from(n).expect("a small number"))
 }
 
-/// Broker 1 with a host name that has several addresses. `reaches` says what happens at each one. The last one is its real address.
+/// Broker 1 with a host name that has several addresses. `reaches` says what happens at each one.
+/// The last one is its real address.
 fn behind(reaches: &[Reach]) -> Harness<Bare> {
     let mut harness = Bare::harness(1, &config(1));
     for (n, reach) in reaches.iter().enumerate() {
@@ -462,7 +485,10 @@ fn unhealthy_39_connect_race_ends_after_the_setup_timeout() {
     harness.run_until(secs(15), |h| h.engine.network.state(1) == ConnectionState::Disconnected);
     assert!(harness.now - began_at >= secs(8), "10 s, give or take the jitter");
     let attempts = harness.peer.connects.len() as u64;
-    assert!((9..=14).contains(&attempts), "both addresses, and then one of them each second: {attempts}");
+    assert!(
+        (9..=14).contains(&attempts),
+        "both addresses, and then one of them each second: {attempts}"
+    );
     // Later events of the other sockets are ignored.
     for connection in 1..=attempts {
         harness.schedule(ms(1), Event::Connected { connection: ConnectionId(connection) });
@@ -477,12 +503,16 @@ fn unhealthy_39_returning_host_is_found_within_a_second() {
         let mut harness = behind(reaches);
         assert!(!harness.engine.network.ready(1, harness.now));
         harness.advance(ms(6_400));
-        // The first sockets continue, and one address is tried again. So a host that needs more than a second to accept is also reached.
+        // The first sockets continue, and one address is tried again. So a host that needs more
+        // than a second to accept is also reached.
         assert_eq!(harness.peer.opening(), reaches.len() + 1);
         let tried_again: Vec<SocketAddr> = tried(&harness).split_off(reaches.len());
         assert!((5..=6).contains(&tried_again.len()), "{tried_again:?}");
         assert!(
-            tried_again.iter().enumerate().all(|(n, address)| *address == tried(&harness)[n % reaches.len()])
+            tried_again
+                .iter()
+                .enumerate()
+                .all(|(n, address)| *address == tried(&harness)[n % reaches.len()])
         );
         for n in 0..reaches.len() {
             harness.peer.add_address(1, address_of(n)).reach = Reach::Accepts;
@@ -503,7 +533,9 @@ fn unhealthy_39_returning_host_is_found_within_a_second() {
 #[test]
 fn bootstrap_connection_is_used_until_a_broker_is_ready() {
     let mut peer = Peer::new(2);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| {
+        request.respond(&DescribeClusterResponse::default())
+    });
     let mut client = Client::connected(peer, &config(1));
     client.harness.advance(secs(1));
     client.handle.metadata().request_update(RefreshReason::Requested);
@@ -512,7 +544,8 @@ fn bootstrap_connection_is_used_until_a_broker_is_ready() {
     assert!(client.harness.peer.closes.is_empty());
     let deadline = client.harness.now + secs(5);
     let request = DescribeClusterRequest::default();
-    let mut pending = client.handle.submit(Target::Node(2), request, deadline, RetryPolicy::never());
+    let mut pending =
+        client.handle.submit(Target::Node(2), request, deadline, RetryPolicy::never());
     client.harness.run_until(secs(1), |_| pending.try_take().is_some());
     assert_eq!(client.harness.peer.closes.len(), 1);
     assert_eq!(client.harness.peer.closes[0].1, Peer::address(1));
@@ -567,10 +600,12 @@ fn connections_64_field_of_a_later_version_names_the_release_that_it_needs() {
     harness.peer.broker(1).max_versions.insert(ApiKey::Metadata as i16, 4);
     harness.engine.wanted = vec![1];
     harness.run_until(secs(1), |h| h.engine.network.is_ready(1, h.now));
-    let request = MetadataRequest { include_topic_authorized_operations: true, ..MetadataRequest::default() };
+    let request =
+        MetadataRequest { include_topic_authorized_operations: true, ..MetadataRequest::default() };
     harness.engine.send(1, request, secs(30), harness.now);
     harness.poll();
-    let failure = harness.engine.completions[0].result.as_ref().expect_err("no version").to_string();
+    let failure =
+        harness.engine.completions[0].result.as_ref().expect_err("no version").to_string();
     assert!(failure.contains("needs Kafka 2.3 or later"), "{failure}");
 }
 
@@ -586,10 +621,12 @@ fn unsupported_version_fails_only_that_request() {
     };
     harness.engine.network.send(1, RequestOwner::Manager(0), request, harness.now).expect("taken");
     harness.poll();
-    let failure = harness.engine.completions[0].result.as_ref().expect_err("no version").to_string();
+    let failure =
+        harness.engine.completions[0].result.as_ref().expect_err("no version").to_string();
     assert!(
-        failure
-            .ends_with("needs Kafka 2.4 or later (the broker has versions 0-4, and the request needs 9-13)"),
+        failure.ends_with(
+            "needs Kafka 2.4 or later (the broker has versions 0-4, and the request needs 9-13)"
+        ),
         "{failure}"
     );
     assert!(harness.engine.network.is_ready(1, harness.now));
@@ -607,8 +644,9 @@ fn request_without_a_response_completes_when_written() {
     assert_eq!(harness.engine.network.in_flight(1), 0);
 }
 
-/// Tries all sequences of five requests with and without a response. The first response is late, or never comes. Only a request that
-/// the socket has not taken may fail, because the producer would send it again.
+/// Tries all sequences of five requests with and without a response. The first response is late, or
+/// never comes. Only a request that the socket has not taken may fail, because the producer would
+/// send it again.
 #[test]
 fn unhealthy_71_acks_0_request_succeeds_when_the_requests_before_it_have_ended() {
     for pattern in 0..32_u32 {
@@ -616,7 +654,9 @@ fn unhealthy_71_acks_0_request_succeeds_when_the_requests_before_it_have_ended()
             let mut harness = Bare::connected(1, &config(1));
             let refuses_later_writes = matches!(reply, Reply::Disconnect);
             let mut late = Some(Reply::After(secs(1), Box::new(reply)));
-            harness.peer.script(ApiKey::Metadata, move |_, _| late.take().unwrap_or(Reply::Nothing));
+            harness
+                .peer
+                .script(ApiKey::Metadata, move |_, _| late.take().unwrap_or(Reply::Nothing));
             harness.peer.script(ApiKey::ListGroups, |_, _| Reply::Nothing);
             let mut written = Vec::new();
             for place in 0..5 {
@@ -679,7 +719,8 @@ fn field_25_handshake_with_too_many_elements_is_refused() {
     let api_keys = vec![Default::default(); 70_000];
     let response = ApiVersionsResponse { api_keys, ..Default::default() };
     peer.script(ApiKey::ApiVersions, move |request, _| request.respond(&response));
-    let error = Client::new(peer, &config(1)).wait("t", None, ms(20)).0.expect_err("refused").to_string();
+    let error =
+        Client::new(peer, &config(1)).wait("t", None, ms(20)).0.expect_err("refused").to_string();
     assert!(error.contains("70000 elements"), "{error}");
 }
 

@@ -1,4 +1,5 @@
-//! Problems that users have reported about other Kafka clients (docs/dev/behaviours/field-reports.md): metadata and connections.
+//! Problems that users have reported about other Kafka clients
+//! (docs/dev/behaviours/field-reports.md): metadata and connections.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -7,7 +8,9 @@ use bytes::{BufMut, BytesMut};
 use milena_core::admin::{PendingResponse, RetryPolicy, Target};
 use milena_core::config::ClientConfig;
 use milena_core::metadata::RefreshReason;
-use milena_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
+use milena_protocol::messages::{
+    DescribeClusterRequest, DescribeClusterResponse, MetadataResponse,
+};
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config, ms, secs};
@@ -15,19 +18,27 @@ use crate::support::{Client, METADATA_VERSION, Peer, Pure, Reach, Reply, config,
 /// Brokers that also support DescribeCluster, which needs connections but no metadata.
 fn peer(brokers: i32) -> Peer {
     let mut peer = Peer::new(brokers);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| {
+        request.respond(&DescribeClusterResponse::default())
+    });
     peer
 }
 
 fn ask(client: &Client, node: i32, timeout: Duration) -> PendingResponse {
     let deadline = client.harness.now + timeout;
-    client.handle.submit(Target::Node(node), DescribeClusterRequest::default(), deadline, RetryPolicy::lost())
+    client.handle.submit(
+        Target::Node(node),
+        DescribeClusterRequest::default(),
+        deadline,
+        RetryPolicy::lost(),
+    )
 }
 
 /// A client with open connections to brokers 1 to `brokers`.
 fn connected_to_all(peer: Peer, brokers: i32) -> Client {
     let mut client = Client::connected(peer, &config(brokers));
-    let mut pending: Vec<PendingResponse> = (1..=brokers).map(|node| ask(&client, node, secs(60))).collect();
+    let mut pending: Vec<PendingResponse> =
+        (1..=brokers).map(|node| ask(&client, node, secs(60))).collect();
     for response in &mut pending {
         client.harness.run_until(secs(5), |_| response.try_take().is_some());
     }
@@ -46,7 +57,9 @@ fn field_01_timed_out_wait_has_the_reason() {
     let mut client = Client::connected(peer(1), &config(1));
     let text = client.wait("t", None, secs(60)).0.expect_err("no such topic").to_string();
     assert!(
-        text.starts_with("topic `t` is not in the metadata after 60000 ms: UNKNOWN_TOPIC_OR_PARTITION (3)"),
+        text.starts_with(
+            "topic `t` is not in the metadata after 60000 ms: UNKNOWN_TOPIC_OR_PARTITION (3)"
+        ),
         "{text}"
     );
     // The second time all brokers are gone. The error then names that as the cause.
@@ -107,7 +120,10 @@ fn field_04_broker_with_a_new_address_is_found() {
         client.harness.peer.closes.iter().any(|(_, address)| *address == old),
         "the old socket is closed"
     );
-    assert!(stuck.try_take().is_some_and(|outcome| outcome.is_ok()), "the request must be sent again");
+    assert!(
+        stuck.try_take().is_some_and(|outcome| outcome.is_ok()),
+        "the request must be sent again"
+    );
     let asked = client.harness.peer.asked(ApiKey::DescribeCluster);
     assert_eq!(asked.last().map(|request| request.address), Some(Peer::address(9)));
 }
@@ -140,7 +156,9 @@ fn field_05_dead_host_does_not_delay_refreshes() {
 fn field_08_client_starts_without_dns_and_connects_later() {
     for silent in [false, true] {
         let mut peer = peer(1);
-        let good = peer.dns.insert("b1".to_owned(), Err("temporary failure in name resolution".to_owned()));
+        let good = peer
+            .dns
+            .insert("b1".to_owned(), Err("temporary failure in name resolution".to_owned()));
         peer.dns_silent = silent;
         let mut client = Client::new(peer, &config(1));
         client.harness.advance(secs(60));
@@ -150,9 +168,9 @@ fn field_08_client_starts_without_dns_and_connects_later() {
         client.harness.peer.dns.insert("b1".to_owned(), good.expect("the usual address"));
         client.harness.peer.dns_silent = false;
         // A DNS server that does not respond must time out first.
-        client
-            .harness
-            .run_until(if silent { secs(40) } else { secs(2) }, |h| h.engine.metadata().version() > 0);
+        client.harness.run_until(if silent { secs(40) } else { secs(2) }, |h| {
+            h.engine.metadata().version() > 0
+        });
     }
 }
 
@@ -220,14 +238,19 @@ fn field_10_recreated_topic_is_another_topic() {
     client.harness.advance(secs(3));
     let cluster = client.cluster();
     let topic = cluster.topic("t").expect("known");
-    assert_eq!((topic.id, topic.partitions.len()), (id, 1), "its other partitions were the old topic's");
+    assert_eq!(
+        (topic.id, topic.partitions.len()),
+        (id, 1),
+        "its other partitions were the old topic's"
+    );
     assert_eq!((topic.partitions[0].leader, topic.partitions[0].leader_epoch), (Some(2), Some(0)));
 }
 
 #[test]
 fn field_13_rebootstrap_resolves_the_names_again() {
     let mut client = connected_to_all(peer(3), 3);
-    // The whole cluster is replaced. The names in bootstrap.servers now lead to a new cluster with one broker.
+    // The whole cluster is replaced. The names in bootstrap.servers now lead to a new cluster with
+    // one broker.
     for broker in 1..=3 {
         die(&mut client, broker, Reach::BlackHole);
     }
@@ -271,7 +294,8 @@ fn field_13_rebootstrap_tries_the_learned_brokers_too() {
     }
     client.harness.advance(secs(10));
     assert!(client.cluster().is_bootstrap(), "{:?}", client.cluster());
-    // The configured broker and its DNS name are gone permanently. One of the learned brokers comes back.
+    // The configured broker and its DNS name are gone permanently. One of the learned brokers comes
+    // back.
     client.harness.peer.dns.insert("b1".to_owned(), Err("no such host".to_owned()));
     client.harness.peer.broker(3).reach = Reach::Accepts;
     client.harness.run_until(secs(3), |h| !h.engine.metadata().cluster().is_bootstrap());
@@ -289,7 +313,8 @@ fn field_13_rebootstrap_does_not_loop() {
     let mut pending = [ask(&client, 2, secs(60)), ask(&client, 3, secs(60))];
     let end = client.harness.now + secs(10);
     while client.harness.now < end {
-        // It closes the connection after each response, like some load balancers. So the client has to start again.
+        // It closes the connection after each response, like some load balancers. So the client has
+        // to start again.
         client.harness.disconnect(1, "connection reset by peer");
         let version = client.version();
         client.harness.run_until(secs(5), |h| h.engine.metadata().version() > version);
@@ -371,7 +396,11 @@ fn field_14_no_refresh_empties_the_view() {
         client.harness.advance(ms(5));
         let view = handle.metadata().view();
         for topic in ["a", "b", "c"] {
-            assert_eq!(view.cluster.topic(topic).map(|topic| topic.partitions.len()), Some(2), "{topic}");
+            assert_eq!(
+                view.cluster.topic(topic).map(|topic| topic.partitions.len()),
+                Some(2),
+                "{topic}"
+            );
         }
     }
     assert!(client.version() > before + 100);
@@ -381,7 +410,8 @@ fn field_14_no_refresh_empties_the_view() {
 fn field_15_refresh_moves_to_another_broker_at_once() {
     for seed in 0..10 {
         let mut peer = peer(3);
-        let mut client = Client::seeded(std::mem::replace(&mut peer, Peer::new(0)), &config(3), seed);
+        let mut client =
+            Client::seeded(std::mem::replace(&mut peer, Peer::new(0)), &config(3), seed);
         client.harness.run_until(secs(5), |h| h.engine.metadata().version() > 0);
         let mut pending = [1, 2, 3].map(|node| ask(&client, node, secs(60)));
         for response in &mut pending {
@@ -392,7 +422,9 @@ fn field_15_refresh_moves_to_another_broker_at_once() {
         client.harness.peer.requests.clear();
         client.harness.peer.script(ApiKey::Metadata, {
             let mut first = true;
-            move |_, _| if std::mem::replace(&mut first, false) { Reply::Nothing } else { Reply::AsUsual }
+            move |_, _| {
+                if std::mem::replace(&mut first, false) { Reply::Nothing } else { Reply::AsUsual }
+            }
         });
         client.handle.metadata().request_update(RefreshReason::Requested);
         client.harness.advance(ms(200));

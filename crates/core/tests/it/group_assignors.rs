@@ -34,7 +34,8 @@ fn partition(text: &str) -> TopicPartition {
 }
 
 fn member(line: &str) -> GroupMember {
-    let [_, id, instance_id, rack, generation, topics, owned] = line.split(' ').collect::<Vec<_>>()[..]
+    let [_, id, instance_id, rack, generation, topics, owned] =
+        line.split(' ').collect::<Vec<_>>()[..]
     else {
         panic!("a member has six fields: {line}")
     };
@@ -43,7 +44,8 @@ fn member(line: &str) -> GroupMember {
         instance_id: optional(instance_id),
         topics: list(topics, |topic| topic.into()),
         owned: list(owned, partition),
-        generation: Some(generation.parse().expect("a generation")).filter(|generation| *generation >= 0),
+        generation: Some(generation.parse().expect("a generation"))
+            .filter(|generation| *generation >= 0),
         rack: optional(rack),
     }
 }
@@ -60,9 +62,11 @@ impl<'a> Case<'a> {
             let mut fields = line.split(' ').skip(1);
             let topic: Arc<str> = fields.next().expect("a name").into();
             let racks = (0..).zip(fields).map(|(id, field)| {
-                let (owner, racks) = field.split_at(field.find(char::is_alphabetic).unwrap_or(field.len()));
+                let (owner, racks) =
+                    field.split_at(field.find(char::is_alphabetic).unwrap_or(field.len()));
                 if let Ok(owner) = owner.parse::<usize>() {
-                    let partitions = expected.get_mut(&members[owner].id).expect("each member has an entry");
+                    let partitions =
+                        expected.get_mut(&members[owner].id).expect("each member has an entry");
                     partitions.push(TopicPartition::new(Arc::clone(&topic), id));
                 }
                 racks.chars().map(|rack| rack.to_string().into()).collect::<ReplicaRacks>()
@@ -113,7 +117,8 @@ fn consumer_46_subscription_survives_the_coordinator() {
             let sent = encode_subscription(&member, assignor).expect("short names");
             assert_eq!(sent[..2], [0, 3], "the newest version");
             let (id, instance_id) = (member.id.clone(), member.instance_id.clone());
-            let read = decode_subscription(id, instance_id, &sent, assignor).expect("a subscription");
+            let read =
+                decode_subscription(id, instance_id, &sent, assignor).expect("a subscription");
             assert_eq!(read, member);
             let sent = encode_assignment(&member.owned).expect("short names");
             assert_eq!(decode_assignment(&sent).expect("an assignment"), member.owned);
@@ -131,13 +136,15 @@ fn consumer_46_older_and_newer_subscriptions_are_read() {
         sent[1] = version;
         sent.resize(length, 0);
         assert_eq!(
-            decode_subscription(String::new(), None, &sent.into(), Assignor::Range).expect("a subscription"),
+            decode_subscription(String::new(), None, &sent.into(), Assignor::Range)
+                .expect("a subscription"),
             member
         );
     }
 }
 
-/// Checks that each partition has one subscribed owner, and that no single movement improves the balance.
+/// Checks that each partition has one subscribed owner, and that no single movement improves the
+/// balance.
 fn assert_valid_and_balanced(
     members: &[GroupMember],
     sizes: &BTreeMap<Arc<str>, i32>,
@@ -151,7 +158,8 @@ fn assert_valid_and_balanced(
     assert!(all.into_iter().eq(expected), "not one owner each: {members:?} {assigned:?}");
     for owner in members {
         for TopicPartition { topic, .. } in &assigned[&owner.id] {
-            let is_smaller = |other: &GroupMember| assigned[&other.id].len() + 1 < assigned[&owner.id].len();
+            let is_smaller =
+                |other: &GroupMember| assigned[&other.id].len() + 1 < assigned[&owner.id].len();
             assert!(owner.topics.contains(topic), "not subscribed: {members:?} {assigned:?}");
             assert!(
                 !members.iter().any(|other| other.topics.contains(topic) && is_smaller(other)),
@@ -161,17 +169,20 @@ fn assert_valid_and_balanced(
     }
 }
 
-/// Checks both sticky assignors. The cooperative one needs a second rebalance for the partitions that move. A member whose id ends in
-/// `eager` gives up all its partitions in each one.
+/// Checks both sticky assignors. The cooperative one needs a second rebalance for the partitions
+/// that move. A member whose id ends in `eager` gives up all its partitions in each one.
 fn check_sticky(
     mut members: Vec<GroupMember>,
     sizes: &BTreeMap<Arc<str>, i32>,
     mut racks: impl FnMut() -> ReplicaRacks,
 ) {
-    let topics = sizes.iter().map(|(topic, size)| (Arc::clone(topic), (0..*size).map(|_| racks()).collect()));
+    let topics = sizes
+        .iter()
+        .map(|(topic, size)| (Arc::clone(topic), (0..*size).map(|_| racks()).collect()));
     let topics: AssignableTopics = topics.collect();
     assert_valid_and_balanced(&members, sizes, &Assignor::Sticky.assign(&members, &topics));
-    // With racks, a member gives up distant partitions in each rebalance, as in Kafka. That takes more rounds.
+    // With racks, a member gives up distant partitions in each rebalance, as in Kafka. That takes
+    // more rounds.
     let has_racks = members.iter().any(|member| member.rack.is_some());
     for _ in 0..if has_racks { 13 } else { 5 } {
         let assigned = Assignor::CooperativeSticky.assign(&members, &topics);
@@ -199,7 +210,11 @@ fn consumer_90_sticky_ends_where_kafkas_does_not() {
         "m m4 - - -1 a,b -",
         "m m5 - - -1 b -",
     ];
-    check_sticky(members.map(member).into(), &[("a".into(), 7), ("b".into(), 21)].into(), ReplicaRacks::new);
+    check_sticky(
+        members.map(member).into(),
+        &[("a".into(), 7), ("b".into(), 21)].into(),
+        ReplicaRacks::new,
+    );
 }
 
 /// If the racks always counted, `m0` would give up `o-2` and `o-3` in turns.
@@ -218,29 +233,35 @@ fn consumer_90_cooperative_rebalances_end_if_the_balance_needs_distant_partition
     check_sticky(members.map(member).into(), &[("e".into(), 19), ("o".into(), 7)].into(), racks);
 }
 
-/// Some members own the partitions, and the others join. A few have racks, old claims, or claims of topics that they no longer read.
+/// Some members own the partitions, and the others join. A few have racks, old claims, or claims of
+/// topics that they no longer read.
 #[test]
 fn consumer_90_sticky_ends_balanced_in_random_groups() {
-    let groups = std::env::var("MILENA_GROUPS").map_or(700, |count| count.parse().expect("a number"));
+    let groups =
+        std::env::var("MILENA_GROUPS").map_or(700, |count| count.parse().expect("a number"));
     for seed in 0..groups {
         let mut rng = SmallRng::seed_from_u64(seed);
         let names: Vec<Arc<str>> =
             ["a", "b", "c"][..rng.random_range(2..=3)].iter().map(|&n| n.into()).collect();
         let (owners, is_disorderly) = (rng.random_range(2..6), rng.random_bool(0.25));
         // Owners of one topic and new members with several make a partition move more than once.
-        let mut members = Vec::from_iter((0..owners + rng.random_range(0..5)).map(|index| GroupMember {
-            id: format!("m{index}"),
-            topics: if index < owners && !is_disorderly {
-                vec![Arc::clone(&names[rng.random_range(0..names.len())])]
-            } else {
-                names.iter().filter(|_| rng.random_bool(0.7)).cloned().collect()
-            },
-            generation: Some(if is_disorderly { rng.random_range(1..3) } else { 2 }),
-            rack: (is_disorderly && rng.random_bool(0.3)).then(|| rng.random_range(0..3).to_string()),
-            ..Default::default()
+        let mut members = Vec::from_iter((0..owners + rng.random_range(0..5)).map(|index| {
+            GroupMember {
+                id: format!("m{index}"),
+                topics: if index < owners && !is_disorderly {
+                    vec![Arc::clone(&names[rng.random_range(0..names.len())])]
+                } else {
+                    names.iter().filter(|_| rng.random_bool(0.7)).cloned().collect()
+                },
+                generation: Some(if is_disorderly { rng.random_range(1..3) } else { 2 }),
+                rack: (is_disorderly && rng.random_bool(0.3))
+                    .then(|| rng.random_range(0..3).to_string()),
+                ..Default::default()
+            }
         }));
         let subscribed = members.iter().flat_map(|member| member.topics.clone());
-        let sizes: BTreeMap<_, _> = subscribed.map(|topic| (topic, rng.random_range(1..25))).collect();
+        let sizes: BTreeMap<_, _> =
+            subscribed.map(|topic| (topic, rng.random_range(1..25))).collect();
         for (topic, size) in &sizes {
             let may_own = |index: &usize| is_disorderly || members[*index].topics.contains(topic);
             let candidates = Vec::from_iter((0..owners).filter(may_own));

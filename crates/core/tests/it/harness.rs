@@ -10,9 +10,12 @@ fn fake_cluster_returns_the_requested_topics() {
     let mut cluster = FakeCluster::new(3);
     let first = cluster.create("orders", &[1, 2]).id;
     cluster.move_leader("orders", 1, 3);
-    let named = |name: &str| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
-    let request =
-        MetadataRequest { topics: Some(vec![named("orders"), named("none")]), ..Default::default() };
+    let named =
+        |name: &str| MetadataRequestTopic { name: Some(name.to_owned()), ..Default::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![named("orders"), named("none")]),
+        ..Default::default()
+    };
     let response = cluster.metadata(&request);
     let partition = &response.topics[0].partitions[1];
     assert_eq!((partition.leader_id, partition.leader_epoch), (3, 1));

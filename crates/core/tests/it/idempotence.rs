@@ -1,4 +1,5 @@
-//! Tests of idempotence: idempotence_31 to idempotence_34, and the error handling of Kafka's TransactionManager.
+//! Tests of idempotence: idempotence_31 to idempotence_34, and the error handling of Kafka's
+//! TransactionManager.
 
 use milena_core::config::ProducerConfig;
 use milena_core::producer::{Append, AppendError, ProduceError};
@@ -39,7 +40,8 @@ fn idempotence_32_out_of_order_batch_is_retried() {
         outcome.expect("written");
     }
     assert_eq!(test.values(0), ["a", "b", "c"]);
-    let responses: Vec<ErrorCode> = sequences(&test).iter().map(|(_, _, response)| *response).collect();
+    let responses: Vec<ErrorCode> =
+        sequences(&test).iter().map(|(_, _, response)| *response).collect();
     assert_eq!(responses[1..3], [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER; 2]);
     assert!(sequences(&test).iter().all(|(epoch, _, _)| *epoch == 0), "no gap, no new epoch");
 }
@@ -53,17 +55,23 @@ fn idempotence_32_sequence_gap_bumps_the_epoch() {
         outcome.expect("written");
     }
     assert_eq!(test.values(0), ["a", "b", "c"]);
-    let accepted: Vec<_> = sequences(&test).into_iter().filter(|(_, _, response)| response.is_ok()).collect();
+    let accepted: Vec<_> =
+        sequences(&test).into_iter().filter(|(_, _, response)| response.is_ok()).collect();
     let epochs: Vec<_> = accepted.iter().map(|(epoch, sequence, _)| (*epoch, *sequence)).collect();
     assert_eq!(epochs, [(1, 0), (1, 1), (1, 2)], "all three get new sequences, in order");
-    assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 1, "the epoch is bumped without asking");
+    assert_eq!(
+        test.harness.peer.count(ApiKey::InitProducerId),
+        1,
+        "the epoch is bumped without asking"
+    );
     test.settle();
 }
 
 #[test]
 fn idempotence_32_new_sequence_waits_for_batches_in_flight() {
     let mut test = Test::warm(config(), 1, &[1]);
-    // The first batch is rejected permanently. The response to the second one comes late, with an out-of-order error.
+    // The first batch is rejected permanently. The response to the second one comes late, with an
+    // out-of-order error.
     test.fault(Fault::Refuse(ErrorCode::INVALID_RECORD));
     test.fault(Fault::Slow(ms(300)));
     let first = test.send_now(0, "a");
@@ -71,7 +79,11 @@ fn idempotence_32_new_sequence_waits_for_batches_in_flight() {
     assert_eq!(test.outcome(first).expect_err("refused").code(), Some(ErrorCode::INVALID_RECORD));
     let third = test.send_now(0, "c");
     test.harness.advance(ms(200));
-    assert_eq!(sequences(&test).len(), 2, "nothing is sent while the result of the second is unknown");
+    assert_eq!(
+        sequences(&test).len(),
+        2,
+        "nothing is sent while the result of the second is unknown"
+    );
     for outcome in test.outcomes(vec![second, third]) {
         outcome.expect("written");
     }
@@ -162,7 +174,9 @@ fn idempotence_60_later_acknowledgement_proves_nothing() {
     }
     test.outcome(second).expect("written");
     test.harness.advance(secs(5));
-    assert!(matches!(first.result(), Some(Err(ProduceError::TimedOut { .. }))) && first.maybe_written());
+    assert!(
+        matches!(first.result(), Some(Err(ProduceError::TimedOut { .. }))) && first.maybe_written()
+    );
     assert_eq!(test.values(0), ["a", "b"]);
 }
 
@@ -183,7 +197,11 @@ fn idempotence_34_five_batches_in_flight_stay_in_order() {
             test.fault(fault.clone());
             let values: Vec<String> = (0..12).map(|n| format!("{n:02}")).collect();
             let sent: Vec<_> = values.iter().map(|value| test.send_now(0, value)).collect();
-            assert_eq!(test.harness.engine.network().in_flight(1), 5, "five in flight, the others wait");
+            assert_eq!(
+                test.harness.engine.network().in_flight(1),
+                5,
+                "five in flight, the others wait"
+            );
             for outcome in test.outcomes(sent) {
                 outcome.expect("written");
             }
@@ -200,7 +218,11 @@ fn idempotence_34_leader_still_remembers_each_repeated_batch() {
         let mut test = Test::warm(ProducerConfig { batch_max_records: 1, ..config() }, 1, &[1]);
         for request in 0..u8::BITS {
             let fails = (choice >> request) & 1 == 1;
-            test.fault(if fails { Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT) } else { Fault::None });
+            test.fault(if fails {
+                Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT)
+            } else {
+                Fault::None
+            });
         }
         let values: Vec<String> = (0..12).map(|n| format!("{n:02}")).collect();
         let sent: Vec<_> = values.iter().map(|value| test.send_now(0, value)).collect();
@@ -263,8 +285,13 @@ fn unknown_producer_id_starts_a_new_sequence() {
     test.fault(unknown(1));
     let delivery = test.send(0, "a");
     test.outcome(delivery).expect("written");
-    let seen: Vec<_> = sequences(&test).iter().map(|(epoch, sequence, _)| (*epoch, *sequence)).collect();
-    assert_eq!(seen, [(0, 1), (0, 1), (1, 0)], "without the log's start just again, with it in a new epoch");
+    let seen: Vec<_> =
+        sequences(&test).iter().map(|(epoch, sequence, _)| (*epoch, *sequence)).collect();
+    assert_eq!(
+        seen,
+        [(0, 1), (0, 1), (1, 0)],
+        "without the log's start just again, with it in a new epoch"
+    );
 }
 
 #[test]
@@ -290,8 +317,9 @@ fn fenced_producer_fails_permanently() {
         "{error:?}"
     );
     let topic = test.topic();
-    let refused =
-        test.append(&topic, &Record::to("t").value("b"), 0).expect_err("the producer has failed permanently");
+    let refused = test
+        .append(&topic, &Record::to("t").value("b"), 0)
+        .expect_err("the producer has failed permanently");
     assert_eq!(refused, AppendError::Fatal(error));
     test.settle();
 }
@@ -347,7 +375,10 @@ fn producer_id_is_requested_again_after_a_retriable_error() {
     let asked = test.harness.peer.asked(ApiKey::InitProducerId);
     assert_eq!(asked.len(), 2);
     let request: InitProducerIdRequest = asked[0].decode();
-    assert_eq!((request.transactional_id, request.producer_id, request.producer_epoch), (None, -1, -1));
+    assert_eq!(
+        (request.transactional_id, request.producer_id, request.producer_epoch),
+        (None, -1, -1)
+    );
 }
 
 #[test]
@@ -366,7 +397,11 @@ fn silent_broker_does_not_delay_the_producer_id() {
     let start = test.harness.now;
     let delivery = test.send(0, "a");
     test.outcome(delivery).expect("written");
-    assert!(test.harness.now - start < secs(2), "another broker was asked: {:?}", test.harness.now - start);
+    assert!(
+        test.harness.now - start < secs(2),
+        "another broker was asked: {:?}",
+        test.harness.now - start
+    );
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Requests that a broker delays on purpose (long polls). They must not delay other requests or make the broker suspected.
+//! Requests that a broker delays on purpose (long polls). They must not delay other requests or
+//! make the broker suspected.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ fn connected(delay: Duration) -> Harness<Bare> {
 
 /// Sends a fetch that the broker may delay by `may_wait`.
 fn fetch(harness: &mut Harness<Bare>, may_wait: Duration) {
-    let request = ClientRequest { may_wait, ..ClientRequest::new(FetchRequest::default(), secs(30)) };
+    let request =
+        ClientRequest { may_wait, ..ClientRequest::new(FetchRequest::default(), secs(30)) };
     let node = (1, Lane::Fetch);
     harness
         .engine
@@ -42,7 +44,9 @@ fn long_poll_does_not_delay_the_main_connection() {
     fetch(&mut harness, secs(5));
     let answered = harness.engine.send(1, MetadataRequest::default(), secs(30), harness.now);
     harness.advance(ms(10));
-    assert!(matches!(&harness.engine.completions[..], [completion] if completion.token == answered));
+    assert!(
+        matches!(&harness.engine.completions[..], [completion] if completion.token == answered)
+    );
     assert_eq!(harness.peer.connects.len(), 2);
 }
 

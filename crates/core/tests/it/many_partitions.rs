@@ -1,4 +1,5 @@
-//! Checks that the driver's work grows linearly, not quadratically, with the number of partitions that change.
+//! Checks that the driver's work grows linearly, not quadratically, with the number of partitions
+//! that change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,8 @@ use crate::support::{Reach, ms, secs};
 const FEW: usize = 100;
 const MANY: usize = 4 * FEW;
 
-/// Runs a case with few partitions and with four times as many. Quadratic work would be sixteen times as much.
+/// Runs a case with few partitions and with four times as many. Quadratic work would be sixteen
+/// times as much.
 #[track_caller]
 fn assert_linear(case: impl Fn(&mut Test, usize)) {
     assert_linear_with(&config(), case);
@@ -31,7 +33,10 @@ fn assert_linear_with(config: &ProducerConfig, case: impl Fn(&mut Test, usize)) 
         case(&mut test, partitions);
         work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} partitions and batches checked for {FEW} partitions, {many} for {MANY}");
+    assert!(
+        many < few * 6,
+        "{few} partitions and batches checked for {FEW} partitions, {many} for {MANY}"
+    );
 }
 
 /// Sends a record to each partition in one turn.
@@ -83,7 +88,11 @@ fn requeueing_refused_batches_is_linear() {
         sent.extend(send_to_all(test, partitions));
         assert_eq!(test.harness.engine.network().in_flight(1), 2);
         assert_written(test, sent);
-        assert_eq!(test.produce_requests() - before, 4, "refused batches must be retried in one request");
+        assert_eq!(
+            test.produce_requests() - before,
+            4,
+            "refused batches must be retried in one request"
+        );
     });
 }
 
@@ -152,7 +161,10 @@ fn request_for_many_topics_is_linear() {
         assert_written(&mut test, sent);
         work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} partitions and batches checked for {FEW} topics, {many} for {MANY}");
+    assert!(
+        many < few * 6,
+        "{few} partitions and batches checked for {FEW} topics, {many} for {MANY}"
+    );
 }
 
 /// Like a caller that awaits each `send`, so that the client requests the topics one by one.
@@ -172,13 +184,19 @@ fn first_records_to_many_topics_are_linear() {
         }
         work::checked_items() - before
     });
-    assert!(many < few * 6, "{few} topics and partitions checked for {FEW} topics, {many} for {MANY}");
+    assert!(
+        many < few * 6,
+        "{few} topics and partitions checked for {FEW} topics, {many} for {MANY}"
+    );
 }
 
-/// A buffer with space for a few records per partition must not be filled with batches of one record.
+/// A buffer with space for a few records per partition must not be filled with batches of one
+/// record.
 #[test]
 fn batches_fill_with_many_partitions() {
-    for (partitions, batch_time) in [(1_250, Duration::from_micros(1)), (125, Duration::from_micros(25))] {
+    for (partitions, batch_time) in
+        [(1_250, Duration::from_micros(1)), (125, Duration::from_micros(25))]
+    {
         let config = ProducerConfig { buffer_memory: 4 << 20, ..ProducerConfig::default() };
         let speed = FullSpeed { config, partitions, has_keys: true, records: 100_000, batch_time };
         let measured = speed.run();

@@ -8,13 +8,16 @@ use std::task::{Context, Poll, Waker};
 
 use milena_core::cluster::Node;
 use milena_core::config::ClientConfig;
-use milena_core::metadata::{LeaderHint, MetadataError, MetadataWait, RefreshReason, UpdateOutcome};
+use milena_core::metadata::{
+    LeaderHint, MetadataError, MetadataWait, RefreshReason, UpdateOutcome,
+};
 use milena_core::time::Instant;
 use milena_protocol::messages::{MetadataRequest, MetadataResponse};
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{
-    Client, METADATA_VERSION, Peer, PeerRequest, Pure, Reach, Reply, START, assert_gaps, config, ms, secs,
+    Client, METADATA_VERSION, Peer, PeerRequest, Pure, Reach, Reply, START, assert_gaps, config,
+    ms, secs,
 };
 
 /// The topics in a metadata request.
@@ -101,7 +104,10 @@ fn metadata_03_new_topic_bypasses_the_backoff() {
     }
     client.harness.advance(secs(101));
     let third = &client.harness.peer.asked(ApiKey::Metadata)[2];
-    assert_eq!((third.at, names(third)), (full_at + secs(300), vec!["a".to_owned(), "b".to_owned()]));
+    assert_eq!(
+        (third.at, names(third)),
+        (full_at + secs(300), vec!["a".to_owned(), "b".to_owned()])
+    );
 }
 
 #[test]
@@ -131,7 +137,8 @@ fn metadata_05_lower_epoch_is_rejected_until_it_is_repeated() {
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh();
     assert_eq!(pure.leader("t", 0), (Some(1), Some(5)));
-    // A broker that lags behind returns an older leader. The client requests the topic again after each such response.
+    // A broker that lags behind returns an older leader. The client requests the topic again after
+    // each such response.
     (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (2, 4);
     pure.metadata.request_update(RefreshReason::Requested);
     for _ in 0..4 {
@@ -147,7 +154,8 @@ fn metadata_05_lower_epoch_is_rejected_until_it_is_repeated() {
 fn metadata_05_current_epoch_resets_the_count_of_older_ones() {
     let mut pure = Pure::with_topic(3, "t", &[1]);
     for (leader, epoch) in [(1, 5), (2, 4), (2, 4), (1, 5), (2, 4), (2, 4), (2, 4), (2, 4)] {
-        (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (leader, epoch);
+        (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) =
+            (leader, epoch);
         pure.metadata.request_update(RefreshReason::Requested);
         pure.refresh();
         assert_eq!(pure.leader("t", 0), (Some(1), Some(5)));
@@ -215,7 +223,11 @@ fn metadata_05_below_version_9_epochs_are_ignored() {
     (pure.cluster.partition("t", 0).leader, pure.cluster.partition("t", 0).epoch) = (2, 4);
     pure.metadata.request_update(RefreshReason::Requested);
     pure.refresh_in(8);
-    assert_eq!(pure.leader("t", 0), (Some(2), None), "nothing to compare with: the latest answer counts");
+    assert_eq!(
+        pure.leader("t", 0),
+        (Some(2), None),
+        "nothing to compare with: the latest answer counts"
+    );
 }
 
 #[test]
@@ -253,7 +265,10 @@ fn metadata_07_leader_hint_needs_a_newer_epoch_and_known_node() {
     assert_eq!(pure.leader("t", 0), (Some(2), Some(1)));
     // A node that only the leader hint contains is now known.
     assert!(pure.metadata.apply_leader_hint("t", 0, hint(7, 2), &[node(7)]));
-    assert_eq!(pure.metadata.cluster().leader("t", 0).map(ToString::to_string), Some("b7:9092".to_owned()));
+    assert_eq!(
+        pure.metadata.cluster().leader("t", 0).map(ToString::to_string),
+        Some("b7:9092".to_owned())
+    );
     assert!(!pure.metadata.update_requested(), "no round trip for it");
     // Callers see the new leader after the next turn, and an outdated response does not change it.
     let handle = pure.metadata.handle();
@@ -377,8 +392,12 @@ fn metadata_15_response_without_brokers_is_a_failed_refresh() {
     let before = pure.metadata.version();
     let next = pure.metadata.next_update_at();
     let planned = pure.metadata.next_request(next).expect("due");
-    let outcome =
-        pure.metadata.handle_response(&planned, &MetadataResponse::default(), METADATA_VERSION, next);
+    let outcome = pure.metadata.handle_response(
+        &planned,
+        &MetadataResponse::default(),
+        METADATA_VERSION,
+        next,
+    );
     assert_eq!(outcome, UpdateOutcome::Failed);
     assert_eq!((pure.metadata.version(), pure.leader("t", 0)), (before, (Some(2), Some(0))));
     assert!(pure.metadata.update_requested(), "the need is still there");
@@ -389,7 +408,8 @@ fn metadata_15_response_without_brokers_is_a_failed_refresh() {
     let planned = pure.metadata.next_request(next + secs(1)).expect("due");
     let mut response = pure.cluster.metadata(&planned.request);
     response.brokers.iter_mut().for_each(|broker| broker.port = -1);
-    let outcome = pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next + secs(1));
+    let outcome =
+        pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next + secs(1));
     assert_eq!((outcome, pure.leader("t", 0)), (UpdateOutcome::Failed, (Some(2), Some(0))));
 }
 
@@ -401,7 +421,8 @@ fn metadata_10_idle_topics_expire_and_new_ones_do_not() {
     pure.refresh();
     let used = Arc::clone(pure.metadata.cluster().topic("used").expect("known"));
     used.touch(pure.now + secs(200));
-    // At the periodic refresh after 300 s, one topic was used 100 s ago, one was never used again, and one is used now.
+    // At the periodic refresh after 300 s, one topic was used 100 s ago, one was never used again,
+    // and one is used now.
     let due = pure.metadata.next_update_at();
     pure.now = due;
     pure.metadata.handle().want_topic("new");
@@ -522,7 +543,8 @@ fn metadata_16_readers_see_one_consistent_snapshot() {
     });
 }
 
-/// The broker is suspected after half a second, but the error must contain the whole duration of the wait.
+/// The broker is suspected after half a second, but the error must contain the whole duration of
+/// the wait.
 #[test]
 fn timeout_error_has_the_whole_duration() {
     let mut client = Client::connected(Peer::new(1), &config(1));
@@ -540,7 +562,9 @@ fn metadata_12_expired_wait_names_the_topic_error() {
     assert!(took >= ms(2_450) && took <= ms(2_550), "{took:?}");
     let text = error.to_string();
     assert!(
-        text.contains("`nowhere`") && text.contains("2500 ms") && text.contains("UNKNOWN_TOPIC_OR_PARTITION"),
+        text.contains("`nowhere`")
+            && text.contains("2500 ms")
+            && text.contains("UNKNOWN_TOPIC_OR_PARTITION"),
         "{text}"
     );
 }
@@ -601,7 +625,10 @@ fn metadata_14_topics_missing_in_a_response_are_kept() {
     let mut response = pure.cluster.metadata(&planned.request);
     response.topics[0].partitions.remove(1);
     pure.metadata.handle_response(&planned, &response, METADATA_VERSION, next);
-    assert_eq!([0, 1, 2].map(|partition| pure.leader("t", partition).0), [Some(1), Some(2), Some(1)]);
+    assert_eq!(
+        [0, 1, 2].map(|partition| pure.leader("t", partition).0),
+        [Some(1), Some(2), Some(1)]
+    );
     pure.now = next;
     pure.metadata.request_update(RefreshReason::Requested);
     let next = pure.metadata.next_update_at();
@@ -630,7 +657,8 @@ fn metadata_14_topic_without_an_id_can_lose_partitions() {
     assert_eq!(count_after(&[2], 60), Some(1));
 }
 
-/// During a rolling upgrade, a broker without topic ids lags behind, and still reports the three partitions of the deleted topic.
+/// During a rolling upgrade, a broker without topic ids lags behind, and still reports the three
+/// partitions of the deleted topic.
 #[test]
 fn metadata_14_partitions_from_a_stale_response_without_an_id_go_again() {
     let mut pure = Pure::with_topic(2, "t", &[1]);
@@ -727,11 +755,13 @@ fn metadata_73_only_working_broker_is_asked_again_after_a_failure() {
         }
         let mut peer = Peer::new(brokers);
         for broker in 2..=brokers {
-            peer.broker(broker).reach = if is_set(broker) { Reach::BlackHole } else { Reach::Refuses };
+            peer.broker(broker).reach =
+                if is_set(broker) { Reach::BlackHole } else { Reach::Refuses };
         }
         let mut client = Client::seeded(peer, &config, seed);
         if is_set(4) {
-            // The responses without the topic make the client prefer the other brokers (behaviour metadata_63).
+            // The responses without the topic make the client prefer the other brokers (behaviour
+            // metadata_63).
             assert!(client.wait("t", None, ms(400)).0.is_err());
         }
         let peer = &mut client.harness.peer;

@@ -4,7 +4,9 @@ use milena_core::admin::{RetryPolicy, Target};
 use milena_core::config::ClientConfig;
 use milena_core::error::Error;
 use milena_core::network::Response;
-use milena_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse};
+use milena_protocol::messages::{
+    ApiVersionsRequest, DescribeClusterRequest, DescribeClusterResponse,
+};
 use milena_protocol::{ApiKey, VersionRange};
 
 use crate::support::{Client, FakeCluster, Peer, Reach, config, ms, secs};
@@ -22,7 +24,9 @@ fn another_cluster() -> Option<FakeCluster> {
 /// Two brokers that support DescribeCluster.
 fn two_brokers(versions: VersionRange) -> Peer {
     let mut peer = Peer::new(2);
-    peer.script(ApiKey::DescribeCluster, |request, _| request.respond(&DescribeClusterResponse::default()));
+    peer.script(ApiKey::DescribeCluster, |request, _| {
+        request.respond(&DescribeClusterResponse::default())
+    });
     (1..=2).for_each(|id| peer.broker(id).api_versions = versions);
     peer
 }
@@ -50,10 +54,12 @@ fn connections_41_broker_of_another_cluster_gets_no_request() {
         let mut peer = two_brokers(versions);
         peer.broker(2).other_cluster = another_cluster();
         let mut client = Client::connected(peer, &config(1));
-        let error = ask_broker_2(&mut client).expect_err("the address leads to another cluster").to_string();
+        let error = ask_broker_2(&mut client)
+            .expect_err("the address leads to another cluster")
+            .to_string();
         let cause = format!(
-            "cannot connect to b2:9092: this address leads to {found}, not to broker 2 of cluster `pretended`: \
-             check `advertised.listeners` of the brokers"
+            "cannot connect to b2:9092: this address leads to {found}, not to broker 2 of cluster \
+             `pretended`: check `advertised.listeners` of the brokers"
         );
         assert!(error.ends_with(&cause), "{error}");
         assert_eq!(client.harness.peer.count(ApiKey::DescribeCluster), 0);
@@ -106,7 +112,8 @@ fn connections_41_learned_addresses_lead_to_no_other_cluster() {
     for versions in [NEW, OLD] {
         let mut client = Client::connected(two_brokers(versions), &config(1));
         ask_broker_2(&mut client).expect("an answer");
-        // The only broker in bootstrap.servers is down, and another cluster uses the address of the other broker.
+        // The only broker in bootstrap.servers is down, and another cluster uses the address of the
+        // other broker.
         client.harness.peer.broker(1).reach = Reach::Refuses;
         client.harness.peer.broker(2).other_cluster = another_cluster();
         (1..=2).for_each(|id| client.harness.disconnect(id, "removed"));

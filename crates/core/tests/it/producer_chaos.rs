@@ -1,8 +1,9 @@
-//! Tests the producer with random faults. The simulated logs check sequence numbers like Kafka's. All acknowledged records must be written
-//! once and in order. A failure that its record has not caused must be marked as an outage, or a processor would make a dead letter of it.
+//! Tests the producer with random faults. The simulated logs check sequence numbers like Kafka's.
+//! All acknowledged records must be written once and in order. A failure that its record has not
+//! caused must be marked as an outage, or a processor would make a dead letter of it.
 //!
-//! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos -- --include-ignored` runs more seeds, and `MILENA_SEED=17` runs
-//! one of them.
+//! `MILENA_SEEDS=5000 cargo test -p milena-core --test it producer_chaos --
+//! --include-ignored` runs more seeds, and `MILENA_SEED=17` runs one of them.
 
 #![allow(clippy::print_stdout, reason = "the seed of a run that fails")]
 
@@ -150,7 +151,8 @@ fn run(seed: u64) {
     test.settle();
 }
 
-/// Lets time pass, but polls the driver only when it was woken. So the test fails if a wake-up is missing.
+/// Lets time pass, but polls the driver only when it was woken. So the test fails if a wake-up is
+/// missing.
 fn pass(test: &mut Test, time: Duration) {
     let end = test.harness.now + time;
     let event = Event::Transmitted { connection: ConnectionId(u64::MAX) };
@@ -171,20 +173,40 @@ fn check(test: &mut Test, sent: Vec<Sent>, seed: u64) {
     for (partition, log) in logs.iter().enumerate() {
         let unique: BTreeSet<&String> = log.iter().collect();
         let transcript = || test.transcript(i32::try_from(partition).expect("a small number"));
-        assert_eq!(unique.len(), log.len(), "seed {seed}: twice in partition {partition}:\n{}", transcript());
-        assert!(log.is_sorted(), "seed {seed}: out of order in partition {partition}:\n{}", transcript());
+        assert_eq!(
+            unique.len(),
+            log.len(),
+            "seed {seed}: twice in partition {partition}:\n{}",
+            transcript()
+        );
+        assert!(
+            log.is_sorted(),
+            "seed {seed}: out of order in partition {partition}:\n{}",
+            transcript()
+        );
     }
     for Sent { partition, value, mut delivery } in sent {
         let log = &logs[usize::try_from(partition).expect("valid")];
-        let outcome = delivery.result().unwrap_or_else(|| panic!("seed {seed}: {value} has no outcome"));
+        let outcome =
+            delivery.result().unwrap_or_else(|| panic!("seed {seed}: {value} has no outcome"));
         if let Err(cause) = &outcome {
-            let is_outage = Unavailable::is_cause_of(&Error::of_delivery(cause, delivery.maybe_written()));
-            assert_eq!(is_outage, cause.code() != Some(ErrorCode::MESSAGE_TOO_LARGE), "seed {seed}: {cause}");
+            let is_outage =
+                Unavailable::is_cause_of(&Error::of_delivery(cause, delivery.maybe_written()));
+            assert_eq!(
+                is_outage,
+                cause.code() != Some(ErrorCode::MESSAGE_TOO_LARGE),
+                "seed {seed}: {cause}"
+            );
         }
         if let Ok(metadata) = outcome {
             let at = log.iter().position(|logged| *logged == value);
-            let at = at.unwrap_or_else(|| panic!("seed {seed}: {value} was acknowledged and is lost")) as i64;
-            assert!(metadata.offset.is_none_or(|offset| offset == at), "seed {seed}: {value} is at {at}");
+            let at = at
+                .unwrap_or_else(|| panic!("seed {seed}: {value} was acknowledged and is lost"))
+                as i64;
+            assert!(
+                metadata.offset.is_none_or(|offset| offset == at),
+                "seed {seed}: {value} is at {at}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours/client.md, unhealthy_35 to unhealthy_41, connections_42).
+//! Tests of dead and slow brokers, and their partitions' records (docs/dev/behaviours/client.md,
+//! unhealthy_35 to unhealthy_41, connections_42).
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -10,7 +11,9 @@ use std::time::Duration;
 use milena_core::config::{Acks, ProducerConfig};
 use milena_core::engine::Engine as _;
 use milena_core::metadata::RefreshReason;
-use milena_core::producer::{Append, Delivery, MemoryWait, PoolClosed, ProduceError, QueueId, Reservation};
+use milena_core::producer::{
+    Append, Delivery, MemoryWait, PoolClosed, ProduceError, QueueId, Reservation,
+};
 use milena_core::record::Record;
 use milena_core::time::Instant;
 use milena_protocol::messages::ProduceResponse;
@@ -42,7 +45,8 @@ struct Sent {
     delivery: Delivery,
 }
 
-/// Sends a record to each partition every 10 ms. Returns the partition and the duration of each acknowledged record.
+/// Sends a record to each partition every 10 ms. Returns the partition and the duration of each
+/// acknowledged record.
 fn send_for(
     test: &mut Test,
     time: Duration,
@@ -74,7 +78,8 @@ fn longest(took: &[(i32, Duration)], partitions: &[i32]) -> Duration {
     of_them.map(|(_, took)| *took).max().unwrap_or_default()
 }
 
-/// Checks that all acknowledged records are in the log once and in order. The value of each record is the time when it was sent.
+/// Checks that all acknowledged records are in the log once and in order. The value of each record
+/// is the time when it was sent.
 fn assert_in_order(test: &mut Test, partition: i32) {
     let values = test.values(partition);
     let times: Vec<f64> = values
@@ -132,7 +137,8 @@ fn unhealthy_36_second_suspect_adds_no_metadata_requests() {
     let mut test = Test::warm(config(), 4, &[1, 2, 3, 4]);
     let began_at = test.harness.now;
     let mut in_flight = Vec::new();
-    // Three brokers are suspected within one interval, as if leaders waited for the same slow follower.
+    // Three brokers are suspected within one interval, as if leaders waited for the same slow
+    // follower.
     for broker in 2..=4 {
         host_down(&mut test, broker);
         send_for(&mut test, ms(80), &[0, 1, 2, 3], &mut in_flight);
@@ -148,7 +154,8 @@ fn unhealthy_36_second_suspect_adds_no_metadata_requests() {
 #[test]
 fn unhealthy_36_leader_hint_is_used_at_once() {
     let mut test = three(config());
-    // Broker 3 does not respond to the first batch, and then reports another leader for the second one.
+    // Broker 3 does not respond to the first batch, and then reports another leader for the second
+    // one.
     test.fault(Fault::Slow(secs(20)));
     let first = test.send_now(2, "a");
     test.harness.advance(ms(5));
@@ -212,12 +219,15 @@ fn unhealthy_36_leader_with_an_older_epoch_can_acknowledge_but_not_deny() {
     for is_former_leader in [true, false] {
         let mut test = three(config());
         lead(&mut test, 3, 2);
-        // The batch is written but not acknowledged. Then all brokers return the earlier leader, broker 2.
+        // The batch is written but not acknowledged. Then all brokers return the earlier leader,
+        // broker 2.
         test.fault(Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT));
         let logs = Rc::clone(&test.logs);
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             if is_former_leader && request.broker == 2 && cluster.partition("t", 2).leader == 2 {
-                logs.borrow_mut().faults.push_back(Fault::Refuse(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                logs.borrow_mut()
+                    .faults
+                    .push_back(Fault::Refuse(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
             }
             logs.borrow_mut().serve(request, cluster)
         });
@@ -237,8 +247,8 @@ fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
     let mut in_flight = Vec::new();
     send_for(&mut test, ms(100), &[2], &mut in_flight);
     test.logs.borrow_mut().produced.clear();
-    // Broker 1 was the leader in epoch 1, and broker 3 is the leader again in epoch 2. Broker 1 does not know this yet, and broker 2 learns
-    // it late.
+    // Broker 1 was the leader in epoch 1, and broker 3 is the leader again in epoch 2. Broker 1
+    // does not know this yet, and broker 2 learns it late.
     let partition = test.harness.peer.cluster.partition("t", 2);
     (partition.leader, partition.epoch) = (3, 2);
     let is_informed = Rc::new(Cell::new(false));
@@ -266,7 +276,8 @@ fn unhealthy_36_gap_reported_by_a_former_leader_is_ignored() {
     is_informed.set(true);
     test.harness.advance(secs(1));
     let produced = test.produced();
-    let sequence = |at: usize| (produced[at].header.producer_epoch, produced[at].header.base_sequence);
+    let sequence =
+        |at: usize| (produced[at].header.producer_epoch, produced[at].header.base_sequence);
     assert!((0..produced.len()).all(|at| sequence(at) == sequence(0)), "{produced:?}");
     assert!((2..10).contains(&produced.len()), "it is asked again, with pauses: {produced:?}");
     test.logs.borrow_mut().faults.clear();
@@ -298,7 +309,8 @@ fn unhealthy_36_gap_reported_by_a_confirmed_leader_counts() {
     test.settle();
 }
 
-/// The batch has grown beyond batch.size, its first attempt is lost, and its second one is refused because of its first record.
+/// The batch has grown beyond batch.size, its first attempt is lost, and its second one is refused
+/// because of its first record.
 #[test]
 fn accumulator_26_invalid_record_in_a_resent_batch_causes_no_sequence_error() {
     let mut test = Test::warm(config(), 1, &[1]).with_proven_link();
@@ -308,14 +320,18 @@ fn accumulator_26_invalid_record_in_a_resent_batch_causes_no_sequence_error() {
     sent.extend((0..40).map(|_| test.send_to(&topic, 0, &"x".repeat(1_000))));
     for outcome in test.outcomes(sent) {
         let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
-        assert!(!matches!(outcome, Err(ProduceError::Refused { code, .. }) if code == gap), "{outcome:?}");
+        assert!(
+            !matches!(outcome, Err(ProduceError::Refused { code, .. }) if code == gap),
+            "{outcome:?}"
+        );
     }
 }
 
 #[test]
 fn unhealthy_36_batches_without_sequences_stay_by_default() {
     for (allowed, waits) in [(false, true), (true, false)] {
-        let settings = ProducerConfig { idempotence: false, failover_allows_duplicates: allowed, ..config() };
+        let settings =
+            ProducerConfig { idempotence: false, failover_allows_duplicates: allowed, ..config() };
         let mut test = three(settings);
         test.fault(Fault::Swallow);
         let sent_at = test.harness.now;
@@ -349,7 +365,11 @@ fn unhealthy_36_slow_broker_keeps_its_batches() {
     let mut sequences: Vec<i32> =
         produced.iter().filter(|p| p.partition == 2).map(|p| p.header.base_sequence).collect();
     sequences.dedup();
-    assert_eq!(sequences.len(), produced.iter().filter(|p| p.partition == 2).count(), "each batch once");
+    assert_eq!(
+        sequences.len(),
+        produced.iter().filter(|p| p.partition == 2).count(),
+        "each batch once"
+    );
     assert!(produced.iter().filter(|p| p.partition == 2).all(|p| p.broker == 3));
     assert_in_order(&mut test, 2);
 }
@@ -437,7 +457,8 @@ fn unhealthy_37_suspected_broker_cannot_use_all_memory() {
     // Records for the other brokers are not affected, and may use the rest.
     for _ in 0..500 {
         for partition in [0, 1] {
-            let delivery = try_append(&mut test, Some(partition)).unwrap_or_else(|_| panic!("it has memory"));
+            let delivery =
+                try_append(&mut test, Some(partition)).unwrap_or_else(|_| panic!("it has memory"));
             test.harness.poll();
             assert!(test.outcome(delivery).is_ok());
         }
@@ -497,9 +518,12 @@ fn unhealthy_38_queued_keyless_records_keep_their_partition() {
     test.harness.advance(secs(10));
     assert!(waiting.iter_mut().all(|delivery| delivery.result().is_none()));
     test.harness.peer.cluster.move_leader("t", 2, 1);
-    let placed = test.outcomes(waiting).into_iter().map(|outcome| outcome.expect("it has a new leader"));
+    let placed =
+        test.outcomes(waiting).into_iter().map(|outcome| outcome.expect("it has a new leader"));
     assert!(
-        placed.map(|placed| (placed.partition, placed.offset)).eq((1..=8).map(|offset| (2, Some(offset))))
+        placed
+            .map(|placed| (placed.partition, placed.offset))
+            .eq((1..=8).map(|offset| (2, Some(offset))))
     );
     test.settle();
 }
@@ -518,7 +542,10 @@ fn unhealthy_38_keyless_records_fill_their_batches_if_all_brokers_are_silent() {
         test.harness.advance(ms(n % 2));
     }
     let batches = test.shared.accumulator().incomplete_batches() - before;
-    assert!(batches <= 60, "batches of 16 KiB would do for 1,000 records of 800 bytes, there are {batches}");
+    assert!(
+        batches <= 60,
+        "batches of 16 KiB would do for 1,000 records of 800 bytes, there are {batches}"
+    );
     (1..=3).for_each(|broker| host_up(&mut test, broker));
     kept.extend(finds_out);
     assert!(test.outcomes(kept).iter().all(Result::is_ok));
@@ -532,7 +559,8 @@ fn unhealthy_38_new_suspect_is_avoided_immediately() {
         test.warm_up(3);
         host_down(&mut test, 3);
         let mut kept = Vec::new();
-        // Queues are measured every 10 ms. Vary the time between the last measurement and the suspicion.
+        // Queues are measured every 10 ms. Vary the time between the last measurement and the
+        // suspicion.
         for _ in 0..seed {
             kept.push(test.send_now(0, "before"));
             test.harness.advance(ms(1));
@@ -543,7 +571,8 @@ fn unhealthy_38_new_suspect_is_avoided_immediately() {
             test.harness.advance(ms(1));
         }
         for n in 0..20 {
-            let delivery = try_append(&mut test, None).unwrap_or_else(|_| panic!("there is memory"));
+            let delivery =
+                try_append(&mut test, None).unwrap_or_else(|_| panic!("there is memory"));
             assert_ne!(delivery.partition(), 2, "seed {seed}, record {n}");
         }
     }
@@ -583,7 +612,8 @@ fn unhealthy_39_unanswered_refresh_goes_to_the_next_broker() {
     }
 }
 
-/// A firewall has forgotten the connection, but the broker is healthy and its name still has the same address.
+/// A firewall has forgotten the connection, but the broker is healthy and its name still has the
+/// same address.
 #[test]
 fn unhealthy_41_silent_connection_costs_the_request_timeout() {
     for idempotence in [true, false] {
@@ -655,10 +685,15 @@ fn metadata_71_suspected_leader_does_not_hold_up_a_full_refresh() {
 #[test]
 fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
     for delay in [ms(100), secs(8)] {
-        let mut test =
-            Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+        let mut test = Test::warm(
+            ProducerConfig { acks: Acks::None, idempotence: false, ..config() },
+            1,
+            &[1],
+        );
         test.harness.advance(secs(1));
-        test.harness.peer.script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
+        test.harness
+            .peer
+            .script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
         let sent = test.send_now(0, "a");
         assert!(test.outcome(sent).is_ok());
         test.shared.metadata().request_update(RefreshReason::Requested);
@@ -670,17 +705,25 @@ fn unhealthy_69_close_with_acks_0_awaits_open_responses() {
     }
 }
 
-/// Azure Event Hubs responds to batches with acks=0. A response that meets a closed socket would destroy the batches behind it.
+/// Azure Event Hubs responds to batches with acks=0. A response that meets a closed socket would
+/// destroy the batches behind it.
 #[test]
 fn connections_63_close_awaits_the_last_response_to_acks_0_for_the_request_timeout() {
     for (delay, expected) in [(Some(secs(2)), secs(2)), (None, secs(30))] {
-        let mut test =
-            Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+        let mut test = Test::warm(
+            ProducerConfig { acks: Acks::None, idempotence: false, ..config() },
+            1,
+            &[1],
+        );
         let mut delays = [Some(Duration::ZERO), delay].into_iter();
         test.harness.advance(secs(1));
-        test.harness.peer.script(ApiKey::Produce, move |request, _| match delays.next().flatten() {
-            Some(delay) => Reply::After(delay, Box::new(request.respond(&ProduceResponse::default()))),
-            None => Reply::Nothing,
+        test.harness.peer.script(ApiKey::Produce, move |request, _| {
+            match delays.next().flatten() {
+                Some(delay) => {
+                    Reply::After(delay, Box::new(request.respond(&ProduceResponse::default())))
+                }
+                None => Reply::Nothing,
+            }
         });
 
         for value in ["answered at once", "last"] {
@@ -696,14 +739,20 @@ fn connections_63_close_awaits_the_last_response_to_acks_0_for_the_request_timeo
     }
 }
 
-/// A program may exit as soon as its records have a result, so no response may then be on its way to the socket.
+/// A program may exit as soon as its records have a result, so no response may then be on its way
+/// to the socket.
 #[test]
 fn unhealthy_71_record_with_acks_0_awaits_an_earlier_response_and_is_written_once() {
     for delay in [ms(100), secs(8)] {
-        let mut test =
-            Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+        let mut test = Test::warm(
+            ProducerConfig { acks: Acks::None, idempotence: false, ..config() },
+            1,
+            &[1],
+        );
         test.harness.advance(secs(1));
-        test.harness.peer.script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
+        test.harness
+            .peer
+            .script(ApiKey::Metadata, move |_, _| Reply::After(delay, Box::new(Reply::AsUsual)));
         test.shared.metadata().request_update(RefreshReason::Requested);
         let (asked_at, sent) = (test.harness.now, test.send_now(0, "a"));
         assert!(test.outcome(sent).is_ok());
@@ -728,7 +777,10 @@ fn error_when(change: impl FnOnce(&mut Peer)) -> String {
 fn connections_42_errors_name_the_address_that_is_out_of_reach() {
     let errors = [
         (error_when(|peer| peer.broker(2).reach = Reach::Refuses), "connection refused"),
-        (error_when(|peer| peer.broker(2).reach = Reach::BlackHole), "no answer to the connection request"),
+        (
+            error_when(|peer| peer.broker(2).reach = Reach::BlackHole),
+            "no answer to the connection request",
+        ),
         (error_when(|peer| drop(peer.dns.remove("b2"))), "cannot resolve `b2`: no such host"),
         (error_when(|peer| peer.dns_silent = true), "no answer from DNS"),
         (
@@ -737,7 +789,10 @@ fn connections_42_errors_name_the_address_that_is_out_of_reach() {
         ),
     ];
     for (error, cause) in errors {
-        assert!(error.ends_with(&format!("the last error: cannot connect to b2:9092: {cause}")), "{error}");
+        assert!(
+            error.ends_with(&format!("the last error: cannot connect to b2:9092: {cause}")),
+            "{error}"
+        );
     }
 }
 

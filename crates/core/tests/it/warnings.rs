@@ -29,7 +29,9 @@ use crate::group_membership::world::{World, partition};
 use crate::support::producer::transactions::TransactionTest;
 use crate::support::producer::{self, Fault, Test};
 use crate::support::share::Script;
-use crate::support::{Client, Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs, subscribe};
+use crate::support::{
+    Client, Harness, Peer, Reach, Reply, START, Warnings, config, ms, secs, subscribe,
+};
 
 /// A client whose trouble has just begun. Calling it lets time pass.
 type Stuck = Box<dyn FnMut(Duration)>;
@@ -46,12 +48,14 @@ fn joining(set: &[(&str, &str)], api: ApiKey, code: ErrorCode) -> Stuck {
 }
 
 fn member(fault: impl FnOnce(&mut World)) -> Stuck {
-    let mut world = World::of_one(1, &[("heartbeat.interval.ms", "500"), ("auto.commit.interval.ms", "500")]);
+    let mut world =
+        World::of_one(1, &[("heartbeat.interval.ms", "500"), ("auto.commit.interval.ms", "500")]);
     fault(&mut world);
     Box::new(move |time| world.run(time))
 }
 
-/// A consumer of topic `t`, whose partitions are empty and have broker 2 as their leader. The fault precedes the assignment.
+/// A consumer of topic `t`, whose partitions are empty and have broker 2 as their leader. The fault
+/// precedes the assignment.
 fn consumer(partitions: i32, start: StartAt, fault: impl FnOnce(&mut Peer)) -> Stuck {
     let mut peer = Peer::new(2);
     peer.cluster.create("t", &vec![2; usize::try_from(partitions).unwrap()]);
@@ -76,12 +80,17 @@ fn reader(fault: impl FnOnce(&mut Peer)) -> Stuck {
 pub(crate) fn refuse_partitions(peer: &mut Peer, error_code: ErrorCode) {
     peer.script(ApiKey::Fetch, move |request, _| {
         let topics = request.decode::<FetchRequest>().topics.into_iter().map(|topic| {
-            let refused =
-                |partition_index| PartitionData { partition_index, error_code, ..Default::default() };
-            let partitions = topic.partitions.iter().map(|wanted| refused(wanted.partition)).collect();
+            let refused = |partition_index| PartitionData {
+                partition_index,
+                error_code,
+                ..Default::default()
+            };
+            let partitions =
+                topic.partitions.iter().map(|wanted| refused(wanted.partition)).collect();
             FetchableTopicResponse { topic_id: topic.topic_id, partitions, ..Default::default() }
         });
-        let response = request.respond(&FetchResponse { responses: topics.collect(), ..Default::default() });
+        let response =
+            request.respond(&FetchResponse { responses: topics.collect(), ..Default::default() });
         Reply::After(ms(100), Box::new(response))
     });
 }
@@ -90,7 +99,8 @@ pub(crate) fn refuse_partitions(peer: &mut Peer, error_code: ErrorCode) {
 fn sending(is_warm: bool, fault: impl FnOnce(&mut Test)) -> Stuck {
     let mut config = producer::config();
     config.set("delivery.timeout.ms", "86400000").unwrap();
-    let mut test = if is_warm { Test::warm(config, 2, &[1, 2]) } else { Test::new(config, 2, &[1, 2]) };
+    let mut test =
+        if is_warm { Test::warm(config, 2, &[1, 2]) } else { Test::new(config, 2, &[1, 2]) };
     fault(&mut test);
     let delivery = test.send_now(1, "a");
     Box::new(move |time| {
@@ -118,7 +128,9 @@ fn share_member_with(fault: impl FnOnce(&mut Script)) -> Stuck {
     handle.begin_poll(START).unwrap();
     let mut harness = Harness::new(engine, peer);
     Box::new(move |time| {
-        assert!(handle.poll_records(&mut Context::from_waker(Waker::noop()), harness.now).is_pending());
+        assert!(
+            handle.poll_records(&mut Context::from_waker(Waker::noop()), harness.now).is_pending()
+        );
         harness.advance(time);
     })
 }
@@ -130,7 +142,8 @@ fn initializing(code: ErrorCode) -> Stuck {
     Box::new(move |time| test.harness.advance(time))
 }
 
-/// A record whose handler always fails. With a limit of attempts, its dead letter cannot be written either.
+/// A record whose handler always fails. With a limit of attempts, its dead letter cannot be written
+/// either.
 fn processing(attempts: u32) -> Stuck {
     let backoff = ExponentialBackoff::new(ms(100), secs(1));
     let rules = FailureRules {
@@ -144,11 +157,19 @@ fn processing(attempts: u32) -> Stuck {
     Box::new(move |time| {
         now += time;
         while retry_at <= now {
-            let (record, error) =
-                ((&TopicPartition::new("t", 0), 5), Error::from_code(ErrorCode::NOT_ENOUGH_REPLICAS));
+            let (record, error) = (
+                (&TopicPartition::new("t", 0), 5),
+                Error::from_code(ErrorCode::NOT_ENOUGH_REPLICAS),
+            );
             let step = match history.dead_letter() {
                 Some(_) => policy.note_failed_write(&mut history, record, error, retry_at),
-                None => policy.note_failure(&mut history, record, FailureOrigin::Unknown, &error, retry_at),
+                None => policy.note_failure(
+                    &mut history,
+                    record,
+                    FailureOrigin::Unknown,
+                    &error,
+                    retry_at,
+                ),
             };
             let FailureStep::RetryAt(at) = step else { panic!("{step:?}") };
             retry_at = at;
@@ -179,7 +200,9 @@ const GROUP_LOOPS: &[Loop] = &[
         joining(&[], ApiKey::SyncGroup, ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }),
     ("cannot complete a heartbeat of group `g`", "COORDINATOR_LOAD_IN_PROGRESS", || {
-        member(|world| world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ALWAYS))
+        member(|world| {
+            world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ALWAYS)
+        })
     }),
     ("cannot complete a heartbeat of group `g`", "COORDINATOR_LOAD_IN_PROGRESS", || {
         joining(KIP_848, ApiKey::ConsumerGroupHeartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
@@ -199,15 +222,18 @@ const GROUP_LOOPS: &[Loop] = &[
     ("cannot fetch from broker 1", "SHARE_SESSION_LIMIT_REACHED", || {
         share_member(ApiKey::ShareFetch, ErrorCode::SHARE_SESSION_LIMIT_REACHED)
     }),
-    ("cannot get a partition from group `g`", "share.coordinator.state.topic.replication.factor", || {
-        share_member_with(|script| script.assigned.clear())
-    }),
+    (
+        "cannot get a partition from group `g`",
+        "share.coordinator.state.topic.replication.factor",
+        || share_member_with(|script| script.assigned.clear()),
+    ),
     ("cannot get the metadata of topic `missing`", "UNKNOWN_TOPIC_OR_PARTITION", || {
         member(|world| world.members[0].subscribe(&["t", "missing"]))
     }),
     ("cannot get the metadata of the topic with id", "the coordinator has assigned it", || {
         let mut world = World::new(1);
-        let topic_partitions = vec![TopicPartitions { topic_id: Uuid([9; 16]), partitions: vec![0] }];
+        let topic_partitions =
+            vec![TopicPartitions { topic_id: Uuid([9; 16]), partitions: vec![0] }];
         world.group().forced = Some(Assignment { topic_partitions });
         world.add(KIP_848);
         Box::new(move |time| world.run(time))
@@ -233,7 +259,9 @@ const CONSUMER_LOOPS: &[Loop] = &[
     ("cannot get the metadata of topic `t`", "UNKNOWN_TOPIC_OR_PARTITION", || {
         reader(|peer| peer.cluster.topics.clear())
     }),
-    ("cannot fetch from t-0", "has no leader", || reader(|peer| peer.cluster.move_leader("t", 0, -1))),
+    ("cannot fetch from t-0", "has no leader", || {
+        reader(|peer| peer.cluster.move_leader("t", 0, -1))
+    }),
     ("cannot fetch from t-0", "KAFKA_STORAGE_ERROR", || {
         reader(|peer| refuse_partitions(peer, ErrorCode::KAFKA_STORAGE_ERROR))
     }),
@@ -247,7 +275,8 @@ const CONSUMER_LOOPS: &[Loop] = &[
         consumer(1, StartAt::End, |peer| {
             peer.script(ApiKey::ListOffsets, |request, _| {
                 let error_code = ErrorCode::OFFSET_NOT_AVAILABLE;
-                let partitions = vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
+                let partitions =
+                    vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
                 let topics = vec![ListOffsetsTopicResponse { name: "t".to_owned(), partitions }];
                 request.respond(&ListOffsetsResponse { topics, ..Default::default() })
             });
@@ -308,9 +337,11 @@ fn warnings_01_each_retry_loop_warns_after_ten_seconds_and_then_once_a_minute() 
     for (start, cause, stuck) in [GROUP_LOOPS, CONSUMER_LOOPS, PRODUCER_LOOPS].concat() {
         let logged = warnings_during(90, stuck);
         let is_expected = |text: &str| text.starts_with(start) && text.contains(cause);
-        let times = Vec::from_iter(logged.iter().filter(|(_, text)| is_expected(text)).map(|(at, _)| *at));
-        let is_on_time =
-            times.len() == 2 && (9..=14).contains(&times[0]) && (59..=75).contains(&(times[1] - times[0]));
+        let times =
+            Vec::from_iter(logged.iter().filter(|(_, text)| is_expected(text)).map(|(at, _)| *at));
+        let is_on_time = times.len() == 2
+            && (9..=14).contains(&times[0])
+            && (59..=75).contains(&(times[1] - times[0]));
         // One cause can stop several kinds of work, and each of them has its warning.
         if !is_on_time || logged.len() > 8 {
             wrong.push(format!("{start}, {cause}: at {times:?} in {logged:?}"));
@@ -385,8 +416,16 @@ fn warnings_06_group_that_keeps_rebalancing_is_reported_once_a_minute() {
             world.refuse(ApiKey::Heartbeat, ErrorCode::REBALANCE_IN_PROGRESS, rebalances);
             Box::new(move |time| world.run(time))
         });
-        assert_eq!(Vec::from_iter(logged.iter().map(|(second, _)| second / 60)), expected, "{logged:?}");
-        assert!(logged.iter().all(|(_, text)| text.starts_with("cannot keep an assignment in group `g`")));
+        assert_eq!(
+            Vec::from_iter(logged.iter().map(|(second, _)| second / 60)),
+            expected,
+            "{logged:?}"
+        );
+        assert!(
+            logged
+                .iter()
+                .all(|(_, text)| text.starts_with("cannot keep an assignment in group `g`"))
+        );
     }
 }
 
@@ -404,7 +443,9 @@ fn warnings_06_member_that_is_fenced_after_each_join_warns_once_a_minute() {
             let mut world = World::of_one(1, KIP_848);
             world.peer().script(ApiKey::ConsumerGroupHeartbeat, |request, _| {
                 request.respond(&ConsumerGroupHeartbeatResponse {
-                    error_code: fence(request.decode::<ConsumerGroupHeartbeatRequest>().member_epoch),
+                    error_code: fence(
+                        request.decode::<ConsumerGroupHeartbeatRequest>().member_epoch,
+                    ),
                     member_epoch: 1,
                     heartbeat_interval_ms: 1_000,
                     ..Default::default()
@@ -453,14 +494,19 @@ fn warnings_04_topic_that_is_recreated_between_two_assignments_is_a_reset() {
         let mut resets = warnings.0.lock().clone();
         resets.retain(|text| text.contains("was reset"));
         let expected = format!(
-            "the position in t-0 was reset from offset {end} to offset 0: the topic was deleted and recreated, so auto.offset.reset applies"
+            "the position in t-0 was reset from offset {end} to offset 0: the topic was deleted \
+             and recreated, so auto.offset.reset applies"
         );
         assert_eq!(resets, Vec::from_iter(is_recreated.then_some(expected)));
     }
 }
 
 /// Returns the warnings of a group that starts on three partitions, whose logs have these offsets.
-fn warnings_at_start(reset: Option<OffsetReset>, log: Range<i64>, committed: &[i32]) -> Vec<String> {
+fn warnings_at_start(
+    reset: Option<OffsetReset>,
+    log: Range<i64>,
+    committed: &[i32],
+) -> Vec<String> {
     let logged = warnings_during(30, || {
         let mut world = World::new(3);
         world.offset_reset = reset;
@@ -504,7 +550,8 @@ fn connections_42_broker_that_has_never_answered_is_logged_after_1_s() {
         (Reach::BlackHole, "cannot connect to b2:9092: no answer to the connection request for 1s"),
     ];
     for (reach, cause) in causes {
-        let logged = warnings_during(9, || sending(false, |test| test.harness.peer.broker(2).reach = reach));
+        let logged =
+            warnings_during(9, || sending(false, |test| test.harness.peer.broker(2).reach = reach));
         let expected = format!("cannot reach broker 2 (still trying after 1 s): {cause}");
         assert!(matches!(&logged[..], [(0 | 1, text)] if *text == expected), "{logged:?}");
     }

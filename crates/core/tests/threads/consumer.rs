@@ -1,4 +1,5 @@
-//! A reader takes records from the `FetchBuffer`, while the real fetcher fills it and another thread seeks, pauses and closes.
+//! A reader takes records from the `FetchBuffer`, while the real fetcher fills it and another
+//! thread seeks, pauses and closes.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -22,7 +23,8 @@ pub(super) fn partition(id: i32) -> TopicPartition {
     TopicPartition::new("t", id)
 }
 
-/// Creates one broker that leads both partitions of `t`, and coordinates the group. `observe` gets each request first.
+/// Creates one broker that leads both partitions of `t`, and coordinates the group. `observe` gets
+/// each request first.
 pub(super) fn broker(
     observe: impl Fn(&PeerRequest, &mut FakeGroup) + Clone + 'static,
 ) -> (Peer, Rc<RefCell<FakeGroup>>) {
@@ -31,7 +33,9 @@ pub(super) fn broker(
     peer.cluster.create("t", &[1, 1]);
     group.borrow_mut().logs.extend([0, 1].map(|id| (partition(id), RECORDS)));
     let of_members = [JoinGroup, SyncGroup, Heartbeat, ConsumerGroupHeartbeat, LeaveGroup];
-    for api in [FindCoordinator, OffsetCommit, OffsetFetch, Fetch, ListOffsets].into_iter().chain(of_members)
+    for api in [FindCoordinator, OffsetCommit, OffsetFetch, Fetch, ListOffsets]
+        .into_iter()
+        .chain(of_members)
     {
         let (group, observe) = (Rc::clone(&group), observe.clone());
         peer.script(api, move |request, cluster| {
@@ -48,7 +52,11 @@ pub(super) fn broker(
 }
 
 /// Passes each offset of a poll to `handle`. A stream stops when its records are taken back.
-pub(super) fn for_each_record(fetched: &FetchedBatches, is_stream: bool, mut handle: impl FnMut(i64)) {
+pub(super) fn for_each_record(
+    fetched: &FetchedBatches,
+    is_stream: bool,
+    mut handle: impl FnMut(i64),
+) {
     for offset in fetched.from..fetched.next_offset {
         if is_stream && !fetched.origin.advance_stream(offset + 1) {
             return;
@@ -57,7 +65,8 @@ pub(super) fn for_each_record(fetched: &FetchedBatches, is_stream: bool, mut han
     }
 }
 
-/// What the other thread has done to partition 0. A change that is still in progress may or may not have its effect.
+/// What the other thread has done to partition 0. A change that is still in progress may or may not
+/// have its effect.
 #[derive(Clone, Copy, Debug, Default)]
 struct Changes {
     /// The target of the last seek, until the reader gets its record.
@@ -71,7 +80,8 @@ struct Changes {
 fn reader_gets_the_records_that_seeks_and_pauses_allow() {
     check(150, || {
         let mut settings = ConsumerConfig { client: config(1), ..Default::default() };
-        (settings.max_poll_records, settings.fetch_max_bytes) = (pick(&[1, 3, 5]), pick(&[1, 1 << 20]));
+        (settings.max_poll_records, settings.fetch_max_bytes) =
+            (pick(&[1, 3, 5]), pick(&[1, 1 << 20]));
         let (engine, handle) = ConsumerEngine::new(&settings, WallClock::starting_at(0), 7, START);
         let mut harness = Harness::new(engine, broker(|_, _| {}).0);
         handle.assign([0, 1].map(|id| (partition(id), StartAt::Offset(0))).into());
@@ -115,7 +125,8 @@ fn read_all(consumer: &ConsumerHandle, changes: &Cell<Changes>, next: &Cell<[i64
                     before.pauses.is_multiple_of(2) || after.pauses != before.pauses,
                     "{offset} is paused"
                 );
-                if after.seek == Some(offset) && (offset != expected[0] || before.has_seek_returned) {
+                if after.seek == Some(offset) && (offset != expected[0] || before.has_seek_returned)
+                {
                     expected[0] = offset;
                     changes.set(Changes { seek: None, has_seek_returned: false, ..after });
                 } else {
@@ -141,7 +152,8 @@ fn seek_and_pause(consumer: &ConsumerHandle, changes: &Cell<Changes>, next: &Cel
             let target = draw(next.get()[0] as usize) as i64;
             changes.set(Changes { seek: Some(target), ..changes.get() });
             consumer.seek(&partition(0), StartAt::Offset(target));
-            changes.set(Changes { has_seek_returned: changes.get().seek.is_some(), ..changes.get() });
+            changes
+                .set(Changes { has_seek_returned: changes.get().seek.is_some(), ..changes.get() });
         } else {
             consumer.pause(&partition(0));
             changes.set(Changes { pauses: changes.get().pauses + 1, ..changes.get() });

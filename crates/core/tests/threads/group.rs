@@ -1,4 +1,5 @@
-//! An application polls, handles and commits records, while the real driver revokes, loses and assigns its partitions.
+//! An application polls, handles and commits records, while the real driver revokes, loses and
+//! assigns its partitions.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -76,15 +77,18 @@ impl Model {
         settings.set("auto.offset.reset", "earliest").unwrap();
         settings.set("retry.backoff.ms", "2").unwrap();
         settings.set("heartbeat.interval.ms", &heartbeat_interval.to_string()).unwrap();
-        (settings.auto_commit, settings.auto_offset_store) = (style != Style::Stored, style != Style::Stored);
+        (settings.auto_commit, settings.auto_offset_store) =
+            (style != Style::Stored, style != Style::Stored);
         settings.auto_commit_interval = pick(&[ms(1), secs(5), secs(5)]);
-        let (engine, handle) = ConsumerEngine::new_member(&settings, WallClock::starting_at(0), 7, START);
+        let (engine, handle) =
+            ConsumerEngine::new_member(&settings, WallClock::starting_at(0), 7, START);
         handle.select(names(&["t"]));
 
         let progress = Rc::<RefCell<[Progress; 2]>>::default();
         let known = Rc::clone(&progress);
-        let (peer, group) =
-            broker(move |request, group| check_request(request, group, &mut known.borrow_mut(), style));
+        let (peer, group) = broker(move |request, group| {
+            check_request(request, group, &mut known.borrow_mut(), style)
+        });
         group.borrow_mut().heartbeat_interval_ms = heartbeat_interval;
         let application = Application { handle, style, may_be_fenced: one_in(3), progress };
         Self { harness: Harness::new(engine, peer), group, application }
@@ -102,8 +106,11 @@ impl Model {
             for (delayed, frame) in std::mem::take(&mut group.due) {
                 harness.schedule(ms(1), Event::Received { connection: delayed.connection, frame });
             }
-            let is_reading =
-                application.progress.borrow().iter().all(|known| known.is_owned && known.next.is_some());
+            let is_reading = application
+                .progress
+                .borrow()
+                .iter()
+                .all(|known| known.is_owned && known.next.is_some());
             if rebalances > 0 && is_reading && group.refusals.is_empty() && one_in(3) {
                 rebalances -= 1;
                 application.rebalance(&mut group, harness);
@@ -117,18 +124,28 @@ impl Model {
 }
 
 /// Checks each commit, and notes which partitions the member releases.
-fn check_request(request: &PeerRequest, group: &mut FakeGroup, progress: &mut [Progress; 2], style: Style) {
+fn check_request(
+    request: &PeerRequest,
+    group: &mut FakeGroup,
+    progress: &mut [Progress; 2],
+    style: Style,
+) {
     let kept: Vec<i32> = match request.api {
         ApiKey::OffsetCommit => {
-            for commit in
-                request.decode::<OffsetCommitRequest>().topics.into_iter().flat_map(|topic| topic.partitions)
+            for commit in request
+                .decode::<OffsetCommitRequest>()
+                .topics
+                .into_iter()
+                .flat_map(|topic| topic.partitions)
             {
-                let (known, offset) = (&progress[commit.partition_index as usize], commit.committed_offset);
+                let (known, offset) =
+                    (&progress[commit.partition_index as usize], commit.committed_offset);
                 assert!(
                     offset <= known.handled,
                     "{style:?} commits the unhandled offset {offset}: {known:?}"
                 );
-                let committed = group.committed.get(&partition(commit.partition_index)).copied().unwrap_or(0);
+                let committed =
+                    group.committed.get(&partition(commit.partition_index)).copied().unwrap_or(0);
                 assert!(offset >= committed, "{style:?} commits {offset} after {committed}");
                 assert!(!known.is_released, "{style:?} commits a revoked partition: {known:?}");
             }
@@ -146,7 +163,10 @@ fn check_request(request: &PeerRequest, group: &mut FakeGroup, progress: &mut [P
     for (_, known) in (0..).zip(progress).filter(|(id, _)| !kept.contains(id)) {
         // A new partition is read and committed before the application has started its reader.
         known.is_released = !known.is_owned && style != Style::PartitionReaders;
-        group.forced.iter_mut().for_each(|forced| forced.topic_partitions[0].partitions = vec![0, 1]);
+        group
+            .forced
+            .iter_mut()
+            .for_each(|forced| forced.topic_partitions[0].partitions = vec![0, 1]);
     }
 }
 
@@ -161,7 +181,9 @@ impl Application {
                 group.refusals.push_back((ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION));
             }
             (_, true) => {
-                group.refusals.push_back((ApiKey::ConsumerGroupHeartbeat, ErrorCode::FENCED_MEMBER_EPOCH));
+                group
+                    .refusals
+                    .push_back((ApiKey::ConsumerGroupHeartbeat, ErrorCode::FENCED_MEMBER_EPOCH));
             }
             (_, false) => {
                 let kept = TopicPartitions {
@@ -233,7 +255,11 @@ impl Application {
             }
             self.progress.borrow_mut()[id].handled = known.handled.max(offset + 1);
             if self.style == Style::Stored {
-                self.handle.store_record(&fetched.partition, &(offset + 1).into(), fetched.record_origin());
+                self.handle.store_record(
+                    &fetched.partition,
+                    &(offset + 1).into(),
+                    fetched.record_origin(),
+                );
                 if one_in(2) {
                     drop(self.handle.commit(CommitScope::All, CommitMode::Async, now()));
                 }
@@ -287,13 +313,15 @@ impl Application {
 #[test]
 fn member_commits_only_handled_records_of_its_partitions() {
     check(100, || {
-        let style = pick(&[Style::AutoCommit, Style::Stream, Style::Stored, Style::PartitionReaders]);
+        let style =
+            pick(&[Style::AutoCommit, Style::Stream, Style::Stored, Style::PartitionReaders]);
         let model = Model::new(style, pick(&["classic", "consumer"]));
         let (reader, other) = (model.application.clone(), model.application.clone());
         reader.handle.consumer().set_streaming(style == Style::Stream);
         spawn(move || match style {
             Style::PartitionReaders => reader.start_readers(),
-            _ => std::iter::from_fn(|| reader.poll()).for_each(|fetched| reader.handle_records(&fetched)),
+            _ => std::iter::from_fn(|| reader.poll())
+                .for_each(|fetched| reader.handle_records(&fetched)),
         });
         if style == Style::Stored {
             spawn(move || other.commit_often());
@@ -322,7 +350,8 @@ fn consumer_02_poll_returns_nothing_of_an_unsubscribed_topic() {
                     let polled = cancel(poll_fn(|cx| handle.consumer().poll_next(cx)));
                     assert!(polled.flatten().is_none(), "a poll has returned records of `t`");
                 }
-                // Records that are not declared as handled would be redelivered when their topic returns.
+                // Records that are not declared as handled would be redelivered when their topic
+                // returns.
                 application.handle_records(&fetched);
                 handle.release_records();
                 handle.select(names(&["t"]));

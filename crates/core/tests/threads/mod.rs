@@ -1,10 +1,12 @@
-//! Thread models: callers and a driver use the real types, while [shuttle](https://docs.rs/shuttle) decides which thread runs.
+//! Thread models: callers and a driver use the real types, while [shuttle](https://docs.rs/shuttle)
+//! decides which thread runs.
 //!
-//! They are a part of the unit tests, because only these are compiled with the types of `sync.rs`. A model draws its settings and calls,
-//! starts threads with `spawn`, and runs a real engine with `drive`. Start with `runner.rs`.
+//! They are a part of the unit tests, because only these are compiled with the types of `sync.rs`.
+//! A model draws its settings and calls, starts threads with `spawn`, and runs a real engine with
+//! `drive`. Start with `runner.rs`.
 //!
-//! Each model fails at a deadlock and at a lost wake-up, even if a timer would hide it. The threads take turns, so the models do not
-//! find a wrong memory ordering.
+//! Each model fails at a deadlock and at a lost wake-up, even if a timer would hide it. The threads
+//! take turns, so the models do not find a wrong memory ordering.
 
 mod consumer;
 #[allow(dead_code, reason = "the integration tests use the other parts")]
@@ -31,10 +33,19 @@ fn shared_state_uses_the_types_of_sync() {
         }
         let text = std::fs::read_to_string(path).unwrap();
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-        let sources =
-            ["std::sync::", "parking_lot", "arc_swap", "atomic_waker", "event_listener", "futures_channel"];
-        let types = ["Atomic", "Mutex", "RwLock", "Once", "Condvar", "ArcSwap", "Event", "oneshot", "mpsc"];
-        for line in code.lines().filter(|_| !path.ends_with("sync.rs") && !path.ends_with("invariant.rs")) {
+        let sources = [
+            "std::sync::",
+            "parking_lot",
+            "arc_swap",
+            "atomic_waker",
+            "event_listener",
+            "futures_channel",
+        ];
+        let types =
+            ["Atomic", "Mutex", "RwLock", "Once", "Condvar", "ArcSwap", "Event", "oneshot", "mpsc"];
+        for line in
+            code.lines().filter(|_| !path.ends_with("sync.rs") && !path.ends_with("invariant.rs"))
+        {
             let has_any = |words: &[&str]| words.iter().any(|word| line.contains(word));
             assert!(
                 !(has_any(&sources) && has_any(&types)),

@@ -39,21 +39,25 @@ fn signal_wakes_the_driver_after_each_change() {
 
 const POOL_BYTES: usize = 4;
 
-/// Callers reserve, wait, cancel their waits and return memory, while accounts become suspected or the pool is closed.
+/// Callers reserve, wait, cancel their waits and return memory, while accounts become suspected or
+/// the pool is closed.
 #[test]
 fn accumulator_28_pool_neither_loses_nor_invents_memory() {
     check(500, || {
         let (pool, held) = (Arc::new(BufferPool::new(POOL_BYTES, 2)), Rc::new(Cell::new(0)));
         for _ in 0..3 {
             let (pool, held) = (Arc::clone(&pool), Rc::clone(&held));
-            spawn(move || (0..2).filter_map(|_| reserve(&pool)).for_each(|memory| use_memory(memory, &held)));
+            spawn(move || {
+                (0..2).filter_map(|_| reserve(&pool)).for_each(|memory| use_memory(memory, &held))
+            });
         }
         let driver = Arc::clone(&pool);
         spawn(move || {
             for _ in 0..draw(3) {
                 pause();
-                driver
-                    .set_unavailable(&(0..draw(3) as u32).map(|id| (QueueId(id), "silent".into())).collect());
+                driver.set_unavailable(
+                    &(0..draw(3) as u32).map(|id| (QueueId(id), "silent".into())).collect(),
+                );
             }
             if one_in(4) {
                 driver.close();
@@ -84,7 +88,8 @@ fn use_memory(mut memory: Reservation, held: &Cell<usize>) {
     }
 }
 
-/// The manager gets the calls in the order in which they were built, and all that were accepted before the close.
+/// The manager gets the calls in the order in which they were built, and all that were accepted
+/// before the close.
 #[test]
 fn each_call_gets_its_result_or_the_end_of_the_client() {
     check(500, || {
@@ -96,10 +101,13 @@ fn each_call_gets_its_result_or_the_end_of_the_client() {
             let (queue, built) = (Arc::clone(&queue), Rc::clone(&built));
             spawn(move || {
                 let mut number = None;
-                let call = queue.submit(|slot| Some((*number.insert(built.replace(built.get() + 1)), slot)));
+                let call = queue
+                    .submit(|slot| Some((*number.insert(built.replace(built.get() + 1)), slot)));
                 match if one_in(4) { cancel(call) } else { Some(wait(call)) } {
                     Some(Err(error)) if is_driver_lost => assert_eq!(error.kind(), ErrorKind::Bug),
-                    Some(Err(error)) => assert_eq!((error.kind(), number), (ErrorKind::Closed, None)),
+                    Some(Err(error)) => {
+                        assert_eq!((error.kind(), number), (ErrorKind::Closed, None))
+                    }
                     Some(Ok(result)) => assert_eq!(Some(result), number),
                     None => {}
                 }
@@ -185,7 +193,10 @@ fn timeout_of_a_caller_ends_at_its_deadline() {
         drive(&mut client.harness, client.handle.client().signal(), go_on);
         join_callers();
         for (deadline, ended_at) in deadlines.take() {
-            assert!((deadline..deadline + ms(100)).contains(&ended_at), "{deadline:?} ended at {ended_at:?}");
+            assert!(
+                (deadline..deadline + ms(100)).contains(&ended_at),
+                "{deadline:?} ended at {ended_at:?}"
+            );
         }
     });
 }

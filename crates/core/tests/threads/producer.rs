@@ -1,4 +1,5 @@
-//! Callers append, flush, purge and close, while the real Sender drains, splits, moves and expires their batches.
+//! Callers append, flush, purge and close, while the real Sender drains, splits, moves and expires
+//! their batches.
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -25,7 +26,11 @@ use crate::support::{Harness, ms, secs};
 const LONG_LINGER: Duration = secs(30);
 
 /// Queues a record in the steps of `Producer::send`. None if it is refused, or after max.block.ms.
-pub(super) async fn send(shared: &ProducerShared, record: Record<'_>, timestamp: i64) -> Option<Delivery> {
+pub(super) async fn send(
+    shared: &ProducerShared,
+    record: Record<'_>,
+    timestamp: i64,
+) -> Option<Delivery> {
     let (metadata, deadline) = (shared.metadata(), now() + shared.config().max_block);
     let mut topic_wait = MetadataWait::new(record.topic, record.partition, deadline);
     let mut memory = None;
@@ -95,7 +100,8 @@ impl Model {
         model
     }
 
-    /// Adds a caller that sends records. `read` decides after each one whether the caller waits for results.
+    /// Adds a caller that sends records. `read` decides after each one whether the caller waits for
+    /// results.
     fn spawn_sender(&self, name: char, read: fn(&ProducerShared, &mut [AcceptedRecord])) {
         let (shared, accepted) = (Arc::clone(&self.test.shared), Rc::clone(&self.accepted));
         let has_invalid_records = self.test.logs.borrow().max_batch < usize::MAX;
@@ -109,7 +115,8 @@ impl Model {
                 };
                 let partition = pick(&[Some(0), Some(0), Some(1), None, None]);
                 let sent = send(&shared, Record { partition, ..Record::to("t").value(&value) }, 0);
-                let Some(delivery) = (if one_in(8) { cancel(sent).flatten() } else { wait(sent) }) else {
+                let Some(delivery) = (if one_in(8) { cancel(sent).flatten() } else { wait(sent) })
+                else {
                     continue;
                 };
                 records.push(AcceptedRecord {
@@ -129,7 +136,8 @@ impl Model {
         self.spawn_sender('b', read_sometimes);
     }
 
-    /// Runs the threads, closes the producer, and checks what always holds. Returns the errors of the valid records.
+    /// Runs the threads, closes the producer, and checks what always holds. Returns the errors of
+    /// the valid records.
     fn play(
         self,
         after_turn: impl FnMut(&mut Harness<ProducerEngine>) -> ControlFlow<()>,
@@ -148,9 +156,11 @@ impl Model {
         let (accumulator, mut accepted) = (shared.accumulator(), accepted.take());
         let mut unread = shared.unread_failures().map_or(0, |unread| unread.records);
         for record in accepted.iter_mut().flatten().filter(|record| record.result.is_none()) {
-            let result = record.delivery.result().expect("a record was queued after the last drain");
-            unread =
-                unread.checked_sub(usize::from(result.is_err())).expect("`close` would miss a failed record");
+            let result =
+                record.delivery.result().expect("a record was queued after the last drain");
+            unread = unread
+                .checked_sub(usize::from(result.is_err()))
+                .expect("`close` would miss a failed record");
             record.result = Some(result);
         }
         assert_eq!(unread, 0, "`close` would report failures that a caller has read");
@@ -158,11 +168,16 @@ impl Model {
         assert_eq!(accumulator.incomplete_batches(), 0);
 
         let logs = logs.borrow();
-        let logs = [0, 1]
-            .map(|id| (logs.logs.get(&(topic_id, id)).map_or(0, |log| log.first), logs.values(topic_id, id)));
+        let logs = [0, 1].map(|id| {
+            (logs.logs.get(&(topic_id, id)).map_or(0, |log| log.first), logs.values(topic_id, id))
+        });
         accepted.iter().for_each(|records| check_logs(records, &logs));
-        let is_accepted = |value: &String| accepted.iter().flatten().any(|record| record.value == *value);
-        assert!(logs.iter().flat_map(|(_, values)| values).all(is_accepted), "a refused record was written");
+        let is_accepted =
+            |value: &String| accepted.iter().flatten().any(|record| record.value == *value);
+        assert!(
+            logs.iter().flat_map(|(_, values)| values).all(is_accepted),
+            "a refused record was written"
+        );
         let valid = accepted.into_iter().flatten().filter(|record| record.value != INVALID_VALUE);
         let errors = valid.filter_map(|record| record.result?.err());
         errors.filter(|error| !matches!(error, ProduceError::BatchMate { .. })).collect()
@@ -202,7 +217,8 @@ fn wait_without_linger(shared: &ProducerShared, records: &mut [AcceptedRecord]) 
 fn check_logs(records: &[AcceptedRecord], logs: &[(i64, Vec<String>); 2]) {
     let mut last_offsets = [-1, -1];
     for AcceptedRecord { value, has_partition, delivery, result } in records {
-        let copies = logs.iter().flat_map(|(_, values)| values).filter(|written| *written == value).count();
+        let copies =
+            logs.iter().flat_map(|(_, values)| values).filter(|written| *written == value).count();
         let Some(Ok(written)) = result else {
             assert!(
                 copies <= usize::from(delivery.maybe_written()),
@@ -212,7 +228,11 @@ fn check_logs(records: &[AcceptedRecord], logs: &[(i64, Vec<String>); 2]) {
         };
         let (partition, offset) = (written.partition as usize, written.offset.unwrap());
         let (first, values) = &logs[partition];
-        assert_eq!((values.get((offset - first) as usize), copies), (Some(value), 1), "{written:?}");
+        assert_eq!(
+            (values.get((offset - first) as usize), copies),
+            (Some(value), 1),
+            "{written:?}"
+        );
         if *has_partition {
             assert!(
                 std::mem::replace(&mut last_offsets[partition], offset) < offset,
@@ -222,11 +242,13 @@ fn check_logs(records: &[AcceptedRecord], logs: &[(i64, Vec<String>); 2]) {
     }
 }
 
-/// Brokers refuse large batches and invalid records, so results also come from the pieces of a batch.
+/// Brokers refuse large batches and invalid records, so results also come from the pieces of a
+/// batch.
 #[test]
 fn accepted_records_are_written_once_and_in_order() {
     check(150, || {
-        let model = if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
+        let model =
+            if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
         model.test.logs.borrow_mut().max_batch = pick(&[520, usize::MAX]);
         model.spawn_senders();
         assert_eq!(model.play(go_on, false), []);
@@ -237,7 +259,8 @@ fn accepted_records_are_written_once_and_in_order() {
 fn accumulator_22_batches_do_not_linger_while_callers_wait() {
     check(150, || {
         let max_block = pick(&[ms(1), secs(10), secs(10)]);
-        let model = Model::warm(ProducerConfig { linger: LONG_LINGER, max_block, ..drawn_config() });
+        let model =
+            Model::warm(ProducerConfig { linger: LONG_LINGER, max_block, ..drawn_config() });
         model.spawn_senders();
         if one_in(2) {
             let shared = Arc::clone(&model.test.shared);
@@ -252,12 +275,14 @@ fn accumulator_22_batches_do_not_linger_while_callers_wait() {
     });
 }
 
-/// A caller marks its batch while the Sender changes its mind about whether the leader is busy, or takes that batch.
+/// A caller marks its batch while the Sender changes its mind about whether the leader is busy, or
+/// takes that batch.
 #[test]
 fn accumulator_78_awaited_batch_is_never_left_to_linger() {
     check(150, || {
         let compression = pick(&[Compression::None, Compression::Lz4]);
-        let mut model = Model::warm(ProducerConfig { linger: LONG_LINGER, compression, ..drawn_config() });
+        let mut model =
+            Model::warm(ProducerConfig { linger: LONG_LINGER, compression, ..drawn_config() });
         model.test.harness.job_times = vec![ms(pick(&[0, 1]))];
         model.spawn_sender('a', wait_without_linger);
         model.spawn_sender('b', wait_without_linger);
@@ -271,7 +296,8 @@ fn accumulator_78_awaited_batch_is_never_left_to_linger() {
     });
 }
 
-/// The first record of a partition arrives while the Sender plans its next turn, or retires that partition.
+/// The first record of a partition arrives while the Sender plans its next turn, or retires that
+/// partition.
 #[test]
 fn accumulator_76_record_for_an_idle_partition_is_sent_after_its_linger_time() {
     check(100, || {
@@ -313,7 +339,8 @@ fn close_sends_all_accepted_records() {
 #[test]
 fn each_accepted_record_has_a_result_after_an_abort() {
     check(150, || {
-        let model = if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
+        let model =
+            if one_in(4) { Model::cold(drawn_config()) } else { Model::warm(drawn_config()) };
         model.spawn_senders();
         let shared = Arc::clone(&model.test.shared);
         match draw(3) {
@@ -340,8 +367,11 @@ fn each_accepted_record_has_a_result_after_an_abort() {
 #[test]
 fn records_for_a_silent_broker_move_or_expire() {
     check(150, || {
-        let mut config =
-            ProducerConfig { linger: ms(pick(&[0, 2])), delivery_timeout: ms(40), ..drawn_config() };
+        let mut config = ProducerConfig {
+            linger: ms(pick(&[0, 2])),
+            delivery_timeout: ms(40),
+            ..drawn_config()
+        };
         (config.client.unresponsive_timeout_min, config.client.request_timeout) = (ms(3), ms(100));
         // Records stay in their queue behind the first request.
         config.client.max_in_flight = 1;
@@ -349,17 +379,24 @@ fn records_for_a_silent_broker_move_or_expire() {
         model.test.harness.peer.broker(1).silent = true;
         model.spawn_senders();
         let errors = model.play(go_on, false);
-        assert!(errors.iter().all(|error| matches!(error, ProduceError::TimedOut { .. })), "{errors:?}");
+        assert!(
+            errors.iter().all(|error| matches!(error, ProduceError::TimedOut { .. })),
+            "{errors:?}"
+        );
     });
 }
 
-/// A purge takes batches on a caller's thread. The driver must not expire the next batch in place of a purged one.
+/// A purge takes batches on a caller's thread. The driver must not expire the next batch in place
+/// of a purged one.
 #[test]
 fn accumulator_27_record_after_a_purge_gets_its_whole_time() {
     check(100, || {
         const TIMEOUT: Duration = ms(4);
-        let mut model =
-            Model::cold(ProducerConfig { linger: LONG_LINGER, delivery_timeout: TIMEOUT, ..config() });
+        let mut model = Model::cold(ProducerConfig {
+            linger: LONG_LINGER,
+            delivery_timeout: TIMEOUT,
+            ..config()
+        });
         model.test.topic();
         let shared = Arc::clone(&model.test.shared);
         spawn(move || {
@@ -387,7 +424,10 @@ fn accumulator_68_record_for_a_freed_topic_is_delivered() {
         (config.client.metadata_max_idle, config.client.metadata_max_age) = (secs(20), secs(25));
         let mut model = Model::warm(config);
         let (topic, shared) = (model.test.topic(), Arc::clone(&model.test.shared));
-        model.test.harness.run_until(secs(59), |_| shared.metadata().view().cluster.topic("t").is_none());
+        model
+            .test
+            .harness
+            .run_until(secs(59), |_| shared.metadata().view().cluster.topic("t").is_none());
         // The next turn looks for unused topics.
         model.test.harness.now += secs(60);
         model.spawn_sender('a', read_sometimes);
@@ -397,7 +437,8 @@ fn accumulator_68_record_for_a_freed_topic_is_delivered() {
             spawn(move || {
                 let value = partition.to_string();
                 let record = Record::to("t").partition(partition).value(&value);
-                let Ok(Append::Appended(delivery)) = shared.append(&topic, &record, 0, now(), None) else {
+                let Ok(Append::Appended(delivery)) = shared.append(&topic, &record, 0, now(), None)
+                else {
                     panic!("the record was refused");
                 };
                 accepted.borrow_mut().push(vec![AcceptedRecord {

@@ -1,7 +1,7 @@
 //! Plays the schedules of a model: its callers, its driver and its virtual time.
 //!
-//! The model's own thread is the driver. Before it sleeps for long, it polls the engine and all waiting futures without a reason. If one
-//! of them makes progress, a wake-up was lost.
+//! The model's own thread is the driver. Before it sleeps for long, it polls the engine and all
+//! waiting futures without a reason. If one of them makes progress, a wake-up was lost.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -18,15 +18,17 @@ use shuttle::{Config, FailurePersistence, Runner};
 
 use super::random::draw;
 use super::scheduler::{
-    CALLERS, Change, ModelScope, Wakeup, announce, are_callers_blocked, begin_schedule, block_until,
-    is_call_delayed, is_preempting, pause, probe_callers, set_preempting, shorten_delays,
+    CALLERS, Change, ModelScope, Wakeup, announce, are_callers_blocked, begin_schedule,
+    block_until, is_call_delayed, is_preempting, pause, probe_callers, set_preempting,
+    shorten_delays,
 };
 use crate::engine::Engine;
 use crate::signal::Signal;
 use crate::support::{Harness, Peer, PeerRequest, START, ms, secs};
 use crate::time::Instant;
 
-/// So much time may pass while a caller is within a call. The engine may also be so late, for example with a linger.ms below this.
+/// So much time may pass while a caller is within a call. The engine may also be so late, for
+/// example with a linger.ms below this.
 const SHORT: Duration = ms(5);
 
 /// A [`pause`] ends early instead of waiting longer than this for the next turn.
@@ -39,11 +41,14 @@ thread_local! {
     static NOW: Cell<Instant> = const { Cell::new(START) };
 }
 
-/// Plays a model in this number of schedules, times `MILENA_SCHEDULES_FACTOR`. They are the same in each run.
+/// Plays a model in this number of schedules, times `MILENA_SCHEDULES_FACTOR`. They are the same in
+/// each run.
 ///
-/// A failure prints its seed. With the seed in `SHUTTLE_RANDOM_SEED`, the first schedule is the one that has failed.
+/// A failure prints its seed. With the seed in `SHUTTLE_RANDOM_SEED`, the first schedule is the one
+/// that has failed.
 pub(super) fn check(schedules: usize, model: fn()) {
-    let factor = std::env::var("MILENA_SCHEDULES_FACTOR").map_or(1, |factor| factor.parse().unwrap());
+    let factor =
+        std::env::var("MILENA_SCHEDULES_FACTOR").map_or(1, |factor| factor.parse().unwrap());
     let mut config = Config::new();
     config.failure_persistence = FailurePersistence::None;
     config.ungraceful_shutdown_config.immediately_return_on_panic = true;
@@ -61,7 +66,8 @@ pub(super) fn now() -> Instant {
     NOW.get()
 }
 
-/// Adds a caller. It starts with [`drive`] or [`join_callers`]. It must not keep a `RefCell` borrowed while it calls the client.
+/// Adds a caller. It starts with [`drive`] or [`join_callers`]. It must not keep a `RefCell`
+/// borrowed while it calls the client.
 pub(super) fn spawn<T: 'static>(caller: impl FnOnce() -> T + 'static) -> Caller<T> {
     let (sender, receiver) = oneshot::channel();
     CALLERS.set(CALLERS.get() + 1);
@@ -93,7 +99,10 @@ pub(super) fn wait<F: Future>(future: F) -> F::Output {
         let is_woken = wakeup.is_woken.swap(false, Ordering::Relaxed);
         let is_probed = wakeup.is_probed.swap(false, Ordering::Relaxed);
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            assert!(is_woken || !is_probed, "lost wake-up: a caller's future is ready, but was not woken");
+            assert!(
+                is_woken || !is_probed,
+                "lost wake-up: a caller's future is ready, but was not woken"
+            );
             return output;
         }
         wakeup.block_caller();
@@ -118,12 +127,16 @@ pub(super) fn join_callers() {
         if CALLERS.get() == 0 {
             return set_preempting(false);
         }
-        assert!(shorten_delays(), "deadlock or lost wake-up: {} callers wait for ever", CALLERS.get());
+        assert!(
+            shorten_delays(),
+            "deadlock or lost wake-up: {} callers wait for ever",
+            CALLERS.get()
+        );
     }
 }
 
-/// Runs the engine as its driver does, until it is closed or all callers have ended. `after_turn` plays the part of the brokers that
-/// no script does. It can also end the driver, as a panic would.
+/// Runs the engine as its driver does, until it is closed or all callers have ended. `after_turn`
+/// plays the part of the brokers that no script does. It can also end the driver, as a panic would.
 pub(super) fn drive<E: Engine>(
     harness: &mut Harness<E>,
     signal: &Signal,
@@ -136,7 +149,10 @@ pub(super) fn drive<E: Engine>(
     for _ in 0..TURNS_MAX {
         shorten_delays();
         harness.turn_at(now());
-        if after_turn(harness).is_break() || harness.engine.is_closed() || driver.sleep(harness).is_break() {
+        if after_turn(harness).is_break()
+            || harness.engine.is_closed()
+            || driver.sleep(harness).is_break()
+        {
             return;
         }
     }
@@ -173,7 +189,10 @@ impl Driver<'_> {
             } else if CALLERS.get() == 0 {
                 return ControlFlow::Break(());
             } else if wake_at - now() <= PAUSE_MAX || !shorten_delays() {
-                assert!(wake_at < Instant::FAR_FUTURE, "deadlock: the driver and all callers wait for ever");
+                assert!(
+                    wake_at < Instant::FAR_FUTURE,
+                    "deadlock: the driver and all callers wait for ever"
+                );
                 NOW.set(wake_at);
                 break;
             } else {
@@ -191,7 +210,8 @@ impl Driver<'_> {
             harness.next_at().is_none_or(|at| at >= wake_at),
             "lost wake-up: the driver has missed a timeout"
         );
-        // These requests only prepare for a batch, so it need not wake the driver for them while it lingers.
+        // These requests only prepare for a batch, so it need not wake the driver for them while it
+        // lingers.
         let preparations =
             [ApiKey::DescribeTransactions, ApiKey::FindCoordinator, ApiKey::AddPartitionsToTxn];
         let is_work = |request: &&PeerRequest| !preparations.contains(&request.api);
@@ -201,7 +221,8 @@ impl Driver<'_> {
         let is_idle = count(&harness.peer) == requests && !harness.engine.is_closed();
         assert!(
             is_idle && are_callers_blocked(),
-            "lost wake-up: the driver has work at {:?}, but sleeps until {wake_at:?}; the brokers saw:\n{}",
+            "lost wake-up: the driver has work at {:?}, but sleeps until {wake_at:?}; the brokers \
+             saw:\n{}",
             now(),
             harness.peer.transcript()
         );

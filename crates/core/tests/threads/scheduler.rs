@@ -1,9 +1,11 @@
 //! Decides where a thread loses the processor, and knows which threads are blocked.
 //!
-//! A turn of the driver has about a hundred scheduling points. A switch at each of them would almost never put a whole call between two
-//! of them. So a thread is interrupted rarely, and then mostly waits until another thread uses the same lock or atomic.
+//! A turn of the driver has about a hundred scheduling points. A switch at each of them would
+//! almost never put a whole call between two of them. So a thread is interrupted rarely, and then
+//! mostly waits until another thread uses the same lock or atomic.
 //!
-//! Shuttle runs all threads of a model on one thread of the system, so thread-local values are shared by the whole model.
+//! Shuttle runs all threads of a model on one thread of the system, so thread-local values are
+//! shared by the whole model.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -52,7 +54,8 @@ pub(super) fn block_until<T>(change: Change, mut attempt: impl FnMut() -> Option
 
 pub(super) fn announce(change: Change) {
     if is_in_model() {
-        let blocked = BLOCKED.with_borrow_mut(|blocked| std::mem::take(&mut blocked[change as usize]));
+        let blocked =
+            BLOCKED.with_borrow_mut(|blocked| std::mem::take(&mut blocked[change as usize]));
         blocked.into_iter().for_each(Waker::wake);
     }
 }
@@ -78,7 +81,8 @@ impl Wakeup {
         WAITING.with_borrow_mut(|waiting| waiting.retain(|other| !Arc::ptr_eq(other, self)));
     }
 
-    /// Blocks the driver until it is woken, or all callers are blocked. Returns whether it was woken.
+    /// Blocks the driver until it is woken, or all callers are blocked. Returns whether it was
+    /// woken.
     pub(super) fn block_driver(&self) -> bool {
         block_until(Change::ThreadState, || (self.is_due() || are_callers_blocked()).then_some(()));
         self.is_woken.swap(false, Ordering::Relaxed)
@@ -93,7 +97,8 @@ impl Wake for Wakeup {
 }
 
 pub(super) fn are_callers_blocked() -> bool {
-    WAITING.with_borrow(|waiting| waiting.iter().filter(|wakeup| !wakeup.is_due()).count()) == CALLERS.get()
+    WAITING.with_borrow(|waiting| waiting.iter().filter(|wakeup| !wakeup.is_due()).count())
+        == CALLERS.get()
 }
 
 /// Makes each caller that waits for a future poll it.
@@ -113,16 +118,19 @@ struct Delay {
     turns: usize,
     /// The address of the lock or atomic that the thread uses next. None between two calls.
     object: Option<usize>,
-    /// The delay ends after this number of beginnings and ends of other threads' operations on `object`.
+    /// The delay ends after this number of beginnings and ends of other threads' operations on
+    /// `object`.
     edges: usize,
-    /// Whether the driver's operations do not count. It uses some locks so often that a caller would seldom meet another one.
+    /// Whether the driver's operations do not count. It uses some locks so often that a caller
+    /// would seldom meet another one.
     ignores_driver: bool,
 }
 
 fn add_delay(object: Option<usize>, turns: usize) -> Arc<Wakeup> {
     let wakeup = Arc::<Wakeup>::default();
     let edges = pick(&[1, 2, 2, 2, 3, 4, 6, usize::MAX]);
-    let delay = Delay { wakeup: Arc::clone(&wakeup), turns, object, edges, ignores_driver: one_in(3) };
+    let delay =
+        Delay { wakeup: Arc::clone(&wakeup), turns, object, edges, ignores_driver: one_in(3) };
     DELAYS.with_borrow_mut(|delays| delays.push(delay));
     wakeup
 }
@@ -151,7 +159,8 @@ pub(super) fn is_call_delayed() -> bool {
     DELAYS.with_borrow(|delays| delays.iter().any(|delay| delay.object.is_some()))
 }
 
-/// Lets a caller do something else for a while. Its next call then competes with one of the next turns of the driver.
+/// Lets a caller do something else for a while. Its next call then competes with one of the next
+/// turns of the driver.
 pub(super) fn pause() {
     if one_in(2) {
         add_delay(None, pick(&[1, 1, 2, 3])).block_caller();
@@ -192,7 +201,8 @@ fn is_driver() -> bool {
     usize::from(shuttle::current::me()) == 0
 }
 
-/// Notes that an operation on `object` begins or ends. A thread that has waited for that runs at the next scheduling point.
+/// Notes that an operation on `object` begins or ends. A thread that has waited for that runs at
+/// the next scheduling point.
 pub(super) fn note_edge(object: usize) {
     if IS_PREEMPTING.get() {
         end_delays(|delay| {

@@ -1,4 +1,5 @@
-//! A share consumer polls and commits, while other threads acknowledge and close, and the real driver sends the acknowledgements.
+//! A share consumer polls and commits, while other threads acknowledge and close, and the real
+//! driver sends the acknowledgements.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -57,7 +58,10 @@ fn share_consumer_sends_each_decision_once() {
         harness.run_until(secs(10), |harness| harness.engine.is_closed());
         drop(harness);
         join_callers();
-        assert!(is_interrupted || worker.received() == *worker.decisions.borrow(), "a decision was lost");
+        assert!(
+            is_interrupted || worker.received() == *worker.decisions.borrow(),
+            "a decision was lost"
+        );
     });
 }
 

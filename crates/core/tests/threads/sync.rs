@@ -1,4 +1,5 @@
-//! The types of `crate::sync` in the unit tests: the real ones, with a scheduling point before each operation.
+//! The types of `crate::sync` in the unit tests: the real ones, with a scheduling point before each
+//! operation.
 //!
 //! Unlike shuttle's types, they also work outside of a model.
 
@@ -15,13 +16,15 @@ fn address<T>(object: &T) -> usize {
     std::ptr::from_ref(object).addr()
 }
 
-/// Comes before an operation that is one step. No other thread runs between the end of this function and that of the operation.
+/// Comes before an operation that is one step. No other thread runs between the end of this
+/// function and that of the operation.
 fn scheduling_point<T>(object: &T) {
     before_operation(address(object));
     note_edge(address(object));
 }
 
-/// A value whose methods are one step each. No thread must block in them, and the closure of `get_or_init` must not use this module.
+/// A value whose methods are one step each. No thread must block in them, and the closure of
+/// `get_or_init` must not use this module.
 #[derive(Clone, Debug, Default)]
 pub struct Scheduled<T>(T);
 

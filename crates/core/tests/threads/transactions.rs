@@ -20,7 +20,8 @@ use crate::support::producer::transactions::TransactionTest;
 use crate::support::producer::{Fault, INVALID_VALUE};
 use crate::support::{PeerRequest, ms};
 
-/// The timestamps of a transaction's records, and its offsets. Each divided by 10 is the number of the transaction.
+/// The timestamps of a transaction's records, and its offsets. Each divided by 10 is the number of
+/// the transaction.
 type Content = BTreeSet<i64>;
 
 #[test]
@@ -30,8 +31,9 @@ fn transactions_05_commit_has_all_its_records_and_no_others() {
         let mut test = TransactionTest::new(pick(&[1, 2]), &[("linger.ms", linger)]).initialized();
         test.topic();
         let shared = Arc::clone(&test.shared);
-        let application =
-            spawn(move || (0..5).filter_map(|number| transact(&shared, number)).collect::<Vec<_>>());
+        let application = spawn(move || {
+            (0..5).filter_map(|number| transact(&shared, number)).collect::<Vec<_>>()
+        });
         let signal = Arc::clone(test.shared.signal());
         drive(&mut test.harness, &signal, go_on);
         join_callers();
@@ -46,7 +48,8 @@ fn transactions_05_commit_has_all_its_records_and_no_others() {
     });
 }
 
-/// The purge and the commit can both come between the driver's check for failed records and its check for queued ones.
+/// The purge and the commit can both come between the driver's check for failed records and its
+/// check for queued ones.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn transactions_05_purge_just_before_the_commit_fails_it() {
@@ -58,7 +61,8 @@ fn transactions_05_purge_just_before_the_commit_fails_it() {
             let handle = shared.transactions().unwrap();
             for _ in 0..8 {
                 handle.begin().unwrap();
-                let mut delivery = wait(send(&shared, Record::to("t").partition(0).value("v"), 0)).unwrap();
+                let mut delivery =
+                    wait(send(&shared, Record::to("t").partition(0).value("v"), 0)).unwrap();
                 pause();
                 shared.accumulator().purge();
                 let result = wait(handle.commit());
@@ -150,7 +154,8 @@ fn offsets(offset: i64) -> TransactionOffsets {
     }
 }
 
-/// Ends the transaction in one of the ways that an application has. Returns whether it is committed.
+/// Ends the transaction in one of the ways that an application has. Returns whether it is
+/// committed.
 fn end_transaction(handle: &TransactionHandle) -> bool {
     let result = match draw(8) {
         0 => return wait(handle.abort()).map(|()| false).unwrap(),
@@ -169,7 +174,8 @@ fn end_transaction(handle: &TransactionHandle) -> bool {
     result.inspect_err(|_| wait(handle.abort()).unwrap()).is_ok()
 }
 
-/// Returns the content of the committed transactions. A broker adds each record and offset to the transaction that is open.
+/// Returns the content of the committed transactions. A broker adds each record and offset to the
+/// transaction that is open.
 fn committed_by_brokers(requests: &[PeerRequest]) -> Vec<Content> {
     let (mut committed, mut open) = (Vec::new(), Content::new());
     for request in requests {
@@ -178,12 +184,15 @@ fn committed_by_brokers(requests: &[PeerRequest]) -> Vec<Content> {
                 let topics = request.decode::<ProduceRequest>().topic_data;
                 for data in topics.into_iter().flat_map(|topic| topic.partition_data) {
                     let batch = RecordBatches::new(data.records.unwrap()).next().unwrap().unwrap();
-                    open.extend(batch.records(usize::MAX).unwrap().map(|record| record.unwrap().timestamp));
+                    open.extend(
+                        batch.records(usize::MAX).unwrap().map(|record| record.unwrap().timestamp),
+                    );
                 }
             }
             ApiKey::TxnOffsetCommit => {
                 open.insert(
-                    request.decode::<TxnOffsetCommitRequest>().topics[0].partitions[0].committed_offset,
+                    request.decode::<TxnOffsetCommitRequest>().topics[0].partitions[0]
+                        .committed_offset,
                 );
             }
             ApiKey::EndTxn => {

@@ -10,20 +10,26 @@ use milena_protocol::Frame;
 
 use super::{BrokerAddress, Environment, Socket};
 
-/// More than any valid response to the two requests of this producer. A longer frame does not come from a Kafka broker.
+/// More than any valid response to the two requests of this producer. A longer frame does not come
+/// from a Kafka broker.
 const MAX_RESPONSE: u32 = 64 << 20;
 
 /// A connection to one broker, which may be closed.
 pub(crate) struct BlockingChannel {
     broker: BrokerAddress,
-    /// Timeout of reads and connects. Kafka 0.8 used `request.timeout.ms` (10 s) for both, so a dead broker blocked callers for 10 s.
+    /// Timeout of reads and connects. Kafka 0.8 used `request.timeout.ms` (10 s) for both, so a
+    /// dead broker blocked callers for 10 s.
     timeout: Duration,
     environment: Arc<dyn Environment>,
     socket: Option<Box<dyn Socket>>,
 }
 
 impl BlockingChannel {
-    pub(crate) fn new(broker: BrokerAddress, timeout: Duration, environment: Arc<dyn Environment>) -> Self {
+    pub(crate) fn new(
+        broker: BrokerAddress,
+        timeout: Duration,
+        environment: Arc<dyn Environment>,
+    ) -> Self {
         Self { broker, timeout, environment, socket: None }
     }
 
@@ -31,8 +37,8 @@ impl BlockingChannel {
         &self.broker
     }
 
-    /// Connects if there is no connection. Kafka 0.8 ignored the error here, and failed later with a `ClosedChannelException`. This version
-    /// returns the error.
+    /// Connects if there is no connection. Kafka 0.8 ignored the error here, and failed later with
+    /// a `ClosedChannelException`. This version returns the error.
     pub(crate) fn connect(&mut self) -> io::Result<()> {
         if self.socket.is_none() {
             let socket = self.environment.connect(&self.broker, self.timeout);
@@ -75,8 +81,8 @@ impl BlockingChannel {
         Ok(frame.into())
     }
 
-    /// Replaces the error texts of the operating system, which are hard to understand. A read that times out fails with `WouldBlock` on
-    /// Unix.
+    /// Replaces the error texts of the operating system, which are hard to understand. A read that
+    /// times out fails with `WouldBlock` on Unix.
     fn describe(&self, error: io::Error) -> io::Error {
         match error.kind() {
             io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => io::Error::new(

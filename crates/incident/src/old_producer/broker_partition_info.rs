@@ -40,7 +40,8 @@ impl BrokerPartitionInfo {
         Self { config, environment, rng, on_refresh, topic_partition_info: BTreeMap::new() }
     }
 
-    /// The partitions of a topic, sorted. Fetches the metadata of an unknown topic immediately, without waiting for the refresh interval.
+    /// The partitions of a topic, sorted. Fetches the metadata of an unknown topic immediately,
+    /// without waiting for the refresh interval.
     ///
     /// # Errors
     /// [`SendError::NoMetadata`], [`SendError::UnknownTopic`].
@@ -53,12 +54,13 @@ impl BrokerPartitionInfo {
         if !self.topic_partition_info.contains_key(topic) {
             self.update_info(&BTreeSet::from([topic.to_owned()]), pool, correlation_id)?;
         }
-        let known = self.topic_partition_info.get(topic).filter(|partitions| !partitions.is_empty());
+        let known =
+            self.topic_partition_info.get(topic).filter(|partitions| !partitions.is_empty());
         known.cloned().ok_or_else(|| SendError::UnknownTopic(topic.to_owned()))
     }
 
-    /// Fetches the metadata of these topics, and creates new connections to all of their leaders. Blocks the caller, which only wanted to
-    /// send messages.
+    /// Fetches the metadata of these topics, and creates new connections to all of their leaders.
+    /// Blocks the caller, which only wanted to send messages.
     ///
     /// # Errors
     /// [`SendError::NoMetadata`]. The previous metadata stays valid.
@@ -68,8 +70,13 @@ impl BrokerPartitionInfo {
         pool: &mut ProducerPool,
         correlation_id: i32,
     ) -> Result<(), SendError> {
-        let (report, fetched) =
-            fetch_topic_metadata(topics, &self.config, correlation_id, &self.environment, &mut self.rng);
+        let (report, fetched) = fetch_topic_metadata(
+            topics,
+            &self.config,
+            correlation_id,
+            &self.environment,
+            &mut self.rng,
+        );
         if let Some(on_refresh) = &mut self.on_refresh {
             on_refresh(&report);
         }

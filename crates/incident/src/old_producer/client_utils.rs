@@ -40,10 +40,12 @@ pub struct MetadataAttempt {
     pub error: Option<RequestError>,
 }
 
-/// Asks the brokers of `metadata.broker.list` in random order, each over a new connection, until one answers.
+/// Asks the brokers of `metadata.broker.list` in random order, each over a new connection, until
+/// one answers.
 ///
-/// Kafka shuffled the list "so that most requests don't get routed to the same broker". But it is always the configured list. A broker that
-/// did not answer last time, or that left the cluster days ago, is still the first one as often as any other broker.
+/// Kafka shuffled the list "so that most requests don't get routed to the same broker". But it is
+/// always the configured list. A broker that did not answer last time, or that left the cluster
+/// days ago, is still the first one as often as any other broker.
 ///
 /// # Errors
 /// [`SendError::NoMetadata`] if no broker has answered.

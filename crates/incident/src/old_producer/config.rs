@@ -6,24 +6,28 @@ use std::time::Duration;
 
 use milena_protocol::HostPort;
 
-const KNOWN: &str = "metadata.broker.list, request.required.acks, request.timeout.ms, message.send.max.retries, \
-                     retry.backoff.ms, topic.metadata.refresh.interval.ms, client.id";
+const KNOWN: &str = "metadata.broker.list, request.required.acks, request.timeout.ms, \
+    message.send.max.retries, retry.backoff.ms, topic.metadata.refresh.interval.ms, client.id";
 
 /// The settings of the 0.8 producer, with their defaults (`kafka.producer.ProducerConfig`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerConfig {
     /// `metadata.broker.list`: the brokers that each metadata refresh asks. Required.
     pub metadata_broker_list: Vec<BrokerAddress>,
-    /// `request.required.acks`: 0 (the default in 0.8: no response), 1 (the leader) or -1 (all in-sync replicas).
+    /// `request.required.acks`: 0 (the default in 0.8: no response), 1 (the leader) or -1 (all
+    /// in-sync replicas).
     pub request_required_acks: i16,
-    /// `request.timeout.ms` (10 s): a separate timeout for each connect, for each read, and for the broker to handle a produce request.
+    /// `request.timeout.ms` (10 s): a separate timeout for each connect, for each read, and for the
+    /// broker to handle a produce request.
     pub request_timeout: Duration,
     /// `message.send.max.retries` (3): attempts after the first one.
     pub message_send_max_retries: u32,
-    /// `retry.backoff.ms` (100 ms): the pause before each retry. A metadata refresh follows the pause.
+    /// `retry.backoff.ms` (100 ms): the pause before each retry. A metadata refresh follows the
+    /// pause.
     pub retry_backoff: Duration,
-    /// `topic.metadata.refresh.interval.ms` (10 min): the maximum age of the metadata when messages are sent. Zero: a refresh before each
-    /// send. `None` (a negative value in the configuration): refreshes only for retries and for new topics.
+    /// `topic.metadata.refresh.interval.ms` (10 min): the maximum age of the metadata when messages
+    /// are sent. Zero: a refresh before each send. `None` (a negative value in the configuration):
+    /// refreshes only for retries and for new topics.
     pub topic_metadata_refresh_interval: Option<Duration>,
     /// `client.id` (empty): the name in the logs of the brokers.
     pub client_id: String,
@@ -50,8 +54,11 @@ impl ProducerConfig {
     /// [`ConfigError`] if the setting is unknown, or the value is invalid.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let value = value.trim();
-        let invalid =
-            |expected| ConfigError::Invalid { key: key.to_owned(), value: value.to_owned(), expected };
+        let invalid = |expected| ConfigError::Invalid {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            expected,
+        };
         let millis = || value.parse::<u32>().map(|millis| Duration::from_millis(millis.into()));
         match key {
             "metadata.broker.list" => self.metadata_broker_list = parse_broker_list(value)?,
@@ -61,7 +68,8 @@ impl ProducerConfig {
             }
             "request.timeout.ms" => {
                 let timeout = millis().ok().filter(|timeout| !timeout.is_zero());
-                self.request_timeout = timeout.ok_or_else(|| invalid("a number of milliseconds above 0"))?;
+                self.request_timeout =
+                    timeout.ok_or_else(|| invalid("a number of milliseconds above 0"))?;
             }
             "message.send.max.retries" => {
                 self.message_send_max_retries =
@@ -71,8 +79,9 @@ impl ProducerConfig {
                 self.retry_backoff = millis().map_err(|_| invalid("a number of milliseconds"))?;
             }
             "topic.metadata.refresh.interval.ms" => {
-                let interval: i64 =
-                    value.parse().map_err(|_| invalid("a number of milliseconds, or -1 for no refresh"))?;
+                let interval: i64 = value
+                    .parse()
+                    .map_err(|_| invalid("a number of milliseconds, or -1 for no refresh"))?;
                 self.topic_metadata_refresh_interval =
                     u64::try_from(interval).ok().map(Duration::from_millis);
             }
@@ -112,7 +121,8 @@ impl FromStr for BrokerAddress {
 }
 
 fn parse_broker_list(list: &str) -> Result<Vec<BrokerAddress>, ConfigError> {
-    let brokers = list.split(',').map(str::trim).filter(|broker| !broker.is_empty()).map(str::parse);
+    let brokers =
+        list.split(',').map(str::trim).filter(|broker| !broker.is_empty()).map(str::parse);
     let brokers: Vec<BrokerAddress> = brokers.collect::<Result<_, _>>()?;
     if brokers.is_empty() { Err(ConfigError::NoBrokers) } else { Ok(brokers) }
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milena_protocol::messages::{PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData};
+use milena_protocol::messages::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
 use milena_protocol::records::{
     BatchBuilder, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, Seal,
 };
@@ -13,7 +15,9 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::broker_partition_info::{BrokerPartitionInfo, OnRefresh, PartitionAndLeader};
 use super::producer_pool::ProducerPool;
-use super::{BrokerAddress, Environment, KeyedMessage, Partitioner, ProducerConfig, RequestError, SendError};
+use super::{
+    BrokerAddress, Environment, KeyedMessage, Partitioner, ProducerConfig, RequestError, SendError,
+};
 
 /// Kafka 0.8 had no idempotent producer.
 const NOT_IDEMPOTENT: Seal = Seal {
@@ -40,7 +44,8 @@ pub(crate) struct DefaultEventHandler {
     broker_partition_info: BrokerPartitionInfo,
     producer_pool: ProducerPool,
     correlation_id: i32,
-    /// When the last regular refresh was. `None` before the first one. Refreshes for retries do not count.
+    /// When the last regular refresh was. `None` before the first one. Refreshes for retries do not
+    /// count.
     last_topic_metadata_refresh_time: Option<Duration>,
     /// Topics with messages since the last refresh.
     topic_metadata_to_refresh: BTreeSet<String>,
@@ -64,7 +69,12 @@ impl DefaultEventHandler {
     ) -> Self {
         let config = Arc::new(config);
         let order = SmallRng::seed_from_u64(rng.random());
-        let info = BrokerPartitionInfo::new(Arc::clone(&config), Arc::clone(&environment), order, on_refresh);
+        let info = BrokerPartitionInfo::new(
+            Arc::clone(&config),
+            Arc::clone(&environment),
+            order,
+            on_refresh,
+        );
         Self {
             broker_partition_info: info,
             producer_pool: ProducerPool::new(Arc::clone(&config), Arc::clone(&environment)),
@@ -118,7 +128,8 @@ impl DefaultEventHandler {
         self.producer_pool.close();
     }
 
-    /// Kafka 0.8 compared whole milliseconds with `>`, so with an interval of 0 it skipped refreshes within one millisecond.
+    /// Kafka 0.8 compared whole milliseconds with `>`, so with an interval of 0 it skipped
+    /// refreshes within one millisecond.
     fn refresh_is_due(&self) -> bool {
         let Some(interval) = self.config.topic_metadata_refresh_interval else { return false };
         let last = self.last_topic_metadata_refresh_time;
@@ -128,14 +139,16 @@ impl DefaultEventHandler {
     /// Refreshes the metadata in the thread of the sender. Only logs errors.
     fn refresh(&mut self, topics: &BTreeSet<String>) {
         let correlation_id = self.next_correlation_id();
-        let updated = self.broker_partition_info.update_info(topics, &mut self.producer_pool, correlation_id);
+        let updated =
+            self.broker_partition_info.update_info(topics, &mut self.producer_pool, correlation_id);
         if let Err(error) = updated {
             tracing::error!("{error}");
         }
         self.send_partition_per_topic_cache.clear();
     }
 
-    /// Sends the messages, one broker after the other. Returns the messages that failed (`dispatchSerializedData`).
+    /// Sends the messages, one broker after the other. Returns the messages that failed
+    /// (`dispatchSerializedData`).
     fn dispatch(&mut self, messages: Vec<KeyedMessage>) -> FailedMessages {
         let by_broker = match self.partition_and_collate(&messages) {
             Ok(by_broker) => by_broker,
@@ -147,7 +160,10 @@ impl DefaultEventHandler {
         let mut outstanding = FailedMessages { messages: Vec::new(), cause: None };
         for (broker, mut partitions) in by_broker {
             let failed = match broker {
-                None => partitions.keys().map(|at| (at.clone(), SendError::NoLeader(at.0.clone()))).collect(),
+                None => partitions
+                    .keys()
+                    .map(|at| (at.clone(), SendError::NoLeader(at.0.clone())))
+                    .collect(),
                 Some(broker) => self.send(broker, &partitions),
             };
             for (at, cause) in failed {
@@ -159,7 +175,10 @@ impl DefaultEventHandler {
         outstanding
     }
 
-    fn partition_and_collate(&mut self, messages: &[KeyedMessage]) -> Result<MessagesByBroker, SendError> {
+    fn partition_and_collate(
+        &mut self,
+        messages: &[KeyedMessage],
+    ) -> Result<MessagesByBroker, SendError> {
         let mut by_broker = MessagesByBroker::new();
         for message in messages {
             let correlation_id = self.next_correlation_id();
@@ -192,14 +211,21 @@ impl DefaultEventHandler {
         Err(SendError::NoSuchPartition { topic: topic.clone(), partition, partitions: count })
     }
 
-    /// The partition of messages without a key. It stays the same until the next refresh, even without a leader: "we want to postpone the
-    /// failure until the send operation anyways".
-    fn sticky_partition(&mut self, topic: &str, partitions: &[PartitionAndLeader]) -> Result<i32, SendError> {
+    /// The partition of messages without a key. It stays the same until the next refresh, even
+    /// without a leader: "we want to postpone the failure until the send operation anyways".
+    fn sticky_partition(
+        &mut self,
+        topic: &str,
+        partitions: &[PartitionAndLeader],
+    ) -> Result<i32, SendError> {
         if let Some(partition) = self.send_partition_per_topic_cache.get(topic) {
             return Ok(*partition);
         }
-        let available: Vec<i32> =
-            partitions.iter().filter(|known| known.leader.is_some()).map(|known| known.partition).collect();
+        let available: Vec<i32> = partitions
+            .iter()
+            .filter(|known| known.leader.is_some())
+            .map(|known| known.partition)
+            .collect();
         if available.is_empty() {
             return Err(SendError::NoLeader(topic.to_owned()));
         }
@@ -217,7 +243,8 @@ impl DefaultEventHandler {
         let correlation_id = self.next_correlation_id();
         let request = self.request(partitions);
         let Some(producer) = self.producer_pool.get(broker) else {
-            // Leaders without an address are left out of the metadata, and each refresh creates the producers of all leaders.
+            // Leaders without an address are left out of the metadata, and each refresh creates the
+            // producers of all leaders.
             let all = partitions.keys();
             return all.map(|at| (at.clone(), SendError::NoLeader(at.0.clone()))).collect();
         };
@@ -229,7 +256,10 @@ impl DefaultEventHandler {
         }
     }
 
-    fn request(&self, partitions: &BTreeMap<TopicAndPartition, Vec<KeyedMessage>>) -> ProduceRequest {
+    fn request(
+        &self,
+        partitions: &BTreeMap<TopicAndPartition, Vec<KeyedMessage>>,
+    ) -> ProduceRequest {
         let timestamp = self.environment.wall_millis();
         let mut topics: Vec<TopicProduceData> = Vec::new();
         for ((topic, partition), messages) in partitions {

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::BrokerAddress;
 
-/// A blocking connection. Reads fail with `TimedOut` or `WouldBlock` after the timeout of the connection. It is closed when dropped.
+/// A blocking connection. Reads fail with `TimedOut` or `WouldBlock` after the timeout of the
+/// connection. It is closed when dropped.
 pub trait Socket: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Socket for T {}
@@ -23,7 +24,8 @@ pub trait Environment: Send + Sync + fmt::Debug {
     /// Waits.
     fn sleep(&self, time: Duration);
 
-    /// Connects to a broker. `timeout` applies to the connect and to each later read (`SO_TIMEOUT`). Writes have no timeout, like in 0.8.
+    /// Connects to a broker. `timeout` applies to the connect and to each later read
+    /// (`SO_TIMEOUT`). Writes have no timeout, like in 0.8.
     ///
     /// # Errors
     /// The error of the operating system. `TimedOut` if there was no connection within `timeout`.
@@ -65,7 +67,8 @@ impl Environment for SystemEnvironment {
     }
 
     fn connect(&self, broker: &BrokerAddress, timeout: Duration) -> io::Result<Box<dyn Socket>> {
-        // Uses only the first address, like `InetSocketAddress` in Java. The name lookup has no timeout.
+        // Uses only the first address, like `InetSocketAddress` in Java. The name lookup has no
+        // timeout.
         let mut addresses = (broker.host.as_str(), broker.port).to_socket_addrs()?;
         let address = addresses.next().ok_or_else(|| {
             io::Error::new(io::ErrorKind::NotFound, format!("no address found for {}", broker.host))

@@ -19,7 +19,8 @@ pub enum RequestError {
         /// The error of the operating system. `TimedOut` after request.timeout.ms.
         source: Arc<io::Error>,
     },
-    /// The connection was lost, or there was no response within request.timeout.ms. The broker may have handled the request.
+    /// The connection was lost, or there was no response within request.timeout.ms. The broker may
+    /// have handled the request.
     #[error("no response from {broker}: {source}")]
     NoResponse {
         /// The broker.
@@ -52,8 +53,11 @@ pub enum RequestError {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// `FailedToSendMessageException`: no retries are left. Some of the messages may have been written.
-    #[error("failed to send {messages} messages to topics {topics:?} after {tries} attempts: {cause}")]
+    /// `FailedToSendMessageException`: no retries are left. Some of the messages may have been
+    /// written.
+    #[error(
+        "failed to send {messages} messages to topics {topics:?} after {tries} attempts: {cause}"
+    )]
     FailedToSend {
         /// The number of messages without an acknowledgement.
         messages: usize,
@@ -66,7 +70,8 @@ pub enum SendError {
     },
     /// No broker in the list has answered (`KafkaException` in `ClientUtils.fetchTopicMetadata`).
     #[error(
-        "cannot fetch metadata for topics {topics:?}: no response from the brokers {}; last error: {last}",
+        "cannot fetch metadata for topics {topics:?}: no response from the brokers {}; last \
+         error: {last}",
         list(brokers)
     )]
     NoMetadata {

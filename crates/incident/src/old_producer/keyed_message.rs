@@ -16,7 +16,8 @@ pub struct KeyedMessage {
 }
 
 impl KeyedMessage {
-    /// A message without a key. All messages of a topic without a key go to one partition, which changes with each metadata refresh.
+    /// A message without a key. All messages of a topic without a key go to one partition, which
+    /// changes with each metadata refresh.
     pub fn new(topic: impl Into<String>, message: impl Into<Bytes>) -> Self {
         Self { topic: topic.into(), key: None, partition_key: None, message: message.into() }
     }

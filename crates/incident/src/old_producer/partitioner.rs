@@ -8,16 +8,16 @@ pub trait Partitioner: Send + fmt::Debug {
     fn partition(&self, key: &[u8], partitions: i32) -> i32;
 }
 
-/// The default of 0.8 for keys of bytes: the absolute value of `Arrays.hashCode(key)`, modulo the number of partitions. Current producers
-/// use murmur2 instead.
+/// The default of 0.8 for keys of bytes: the absolute value of `Arrays.hashCode(key)`, modulo the
+/// number of partitions. Current producers use murmur2 instead.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ByteArrayPartitioner;
 
 impl Partitioner for ByteArrayPartitioner {
     fn partition(&self, key: &[u8], partitions: i32) -> i32 {
-        let hash = key
-            .iter()
-            .fold(1_i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(i32::from(byte.cast_signed())));
+        let hash = key.iter().fold(1_i32, |hash, byte| {
+            hash.wrapping_mul(31).wrapping_add(i32::from(byte.cast_signed()))
+        });
         // `Utils.abs` returns 0 for the smallest integer, which has no absolute value.
         hash.checked_abs().unwrap_or(0) % partitions.max(1)
     }
@@ -38,7 +38,8 @@ mod tests {
     #[test]
     fn partition_is_never_negative() {
         for key in 0..10_000_u32 {
-            let partition = ByteArrayPartitioner.partition(&key.wrapping_mul(2_654_435_761).to_be_bytes(), 7);
+            let partition =
+                ByteArrayPartitioner.partition(&key.wrapping_mul(2_654_435_761).to_be_bytes(), 7);
             assert!((0..7).contains(&partition), "{key}: {partition}");
         }
     }

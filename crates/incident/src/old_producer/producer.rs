@@ -8,8 +8,8 @@ use rand::rngs::SmallRng;
 use super::broker_partition_info::OnRefresh;
 use super::default_event_handler::DefaultEventHandler;
 use super::{
-    ByteArrayPartitioner, ConfigError, Environment, KeyedMessage, Partitioner, ProducerConfig, RefreshReport,
-    SendError, SystemEnvironment,
+    ByteArrayPartitioner, ConfigError, Environment, KeyedMessage, Partitioner, ProducerConfig,
+    RefreshReport, SendError, SystemEnvironment,
 };
 
 /// Builds a [`Producer`].
@@ -22,8 +22,8 @@ pub struct ProducerBuilder {
 }
 
 impl ProducerBuilder {
-    /// The seed of all random decisions: the order of the brokers in a refresh, and the partitions of messages without a key. Random by
-    /// default.
+    /// The seed of all random decisions: the order of the brokers in a refresh, and the partitions
+    /// of messages without a key. Random by default.
     #[must_use]
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
@@ -70,7 +70,8 @@ impl std::fmt::Debug for ProducerBuilder {
     }
 }
 
-/// The old producer with `producer.type=sync`. The documentation of this crate explains why not to use it.
+/// The old producer with `producer.type=sync`. The documentation of this crate explains why not to
+/// use it.
 #[derive(Debug)]
 pub struct Producer {
     /// `None` after `close`. Sends hold the lock until they are complete, like in 0.8.
@@ -89,15 +90,16 @@ impl Producer {
         }
     }
 
-    /// Sends messages. Returns when all of them are acknowledged, or written to the socket with request.required.acks=0. Blocks all other
-    /// callers of `send` meanwhile.
+    /// Sends messages. Returns when all of them are acknowledged, or written to the socket with
+    /// request.required.acks=0. Blocks all other callers of `send` meanwhile.
     ///
-    /// Each attempt can take request.timeout.ms for each broker in metadata.broker.list and for each leader. It takes twice as long for a
-    /// broker that accepts connections but does not answer.
+    /// Each attempt can take request.timeout.ms for each broker in metadata.broker.list and for
+    /// each leader. It takes twice as long for a broker that accepts connections but does not
+    /// answer.
     ///
     /// # Errors
-    /// [`SendError::FailedToSend`] if no retries are left: some of the messages may have been written, with retries also more than once.
-    /// [`SendError::Closed`] after `close`.
+    /// [`SendError::FailedToSend`] if no retries are left: some of the messages may have been
+    /// written, with retries also more than once. [`SendError::Closed`] after `close`.
     pub fn send(&self, messages: Vec<KeyedMessage>) -> Result<(), SendError> {
         self.lock().as_mut().ok_or(SendError::Closed)?.handle(messages)
     }
@@ -109,7 +111,8 @@ impl Producer {
         }
     }
 
-    /// Ignores a panic of an earlier caller, for example in `on_refresh`: the state is still consistent.
+    /// Ignores a panic of an earlier caller, for example in `on_refresh`: the state is still
+    /// consistent.
     fn lock(&self) -> MutexGuard<'_, Option<DefaultEventHandler>> {
         self.event_handler.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -18,11 +18,12 @@ impl ProducerPool {
         Self { config, environment, sync_producers: BTreeMap::new() }
     }
 
-    /// Replaces the connections to these brokers with new ones, even if nothing has changed. Keeps the connections to brokers that no
-    /// longer lead partitions, like in 0.8.
+    /// Replaces the connections to these brokers with new ones, even if nothing has changed. Keeps
+    /// the connections to brokers that no longer lead partitions, like in 0.8.
     pub(crate) fn update_producer(&mut self, leaders: BTreeMap<i32, BrokerAddress>) {
         for (id, broker) in leaders {
-            self.sync_producers.insert(id, SyncProducer::of(broker, &self.config, &self.environment));
+            self.sync_producers
+                .insert(id, SyncProducer::of(broker, &self.config, &self.environment));
         }
     }
 

@@ -12,12 +12,13 @@ use milena_protocol::{Decoder, Message, Request, decode_response_header, encode_
 use super::blocking_channel::BlockingChannel;
 use super::{BrokerAddress, Environment, ProducerConfig, RequestError};
 
-/// Kafka 0.8 did not ask brokers for their versions. These are the last versions without compact fields. All brokers from Kafka 2.4 on
-/// support them.
+/// Kafka 0.8 did not ask brokers for their versions. These are the last versions without compact
+/// fields. All brokers from Kafka 2.4 on support them.
 const METADATA_VERSION: i16 = 8;
 const PRODUCE_VERSION: i16 = 8;
 
-/// Sends requests to one broker. Connects with the first request, and blocks the caller until the response is there.
+/// Sends requests to one broker. Connects with the first request, and blocks the caller until the
+/// response is there.
 #[derive(Debug)]
 pub struct SyncProducer {
     channel: BlockingChannel,
@@ -25,15 +26,18 @@ pub struct SyncProducer {
 }
 
 impl SyncProducer {
-    /// Creates a producer for `broker`. It connects with the first request. `timeout` (request.timeout.ms) applies to the connect and to
-    /// each read.
+    /// Creates a producer for `broker`. It connects with the first request. `timeout`
+    /// (request.timeout.ms) applies to the connect and to each read.
     pub fn new(
         broker: BrokerAddress,
         client_id: impl Into<String>,
         timeout: Duration,
         environment: Arc<dyn Environment>,
     ) -> Self {
-        Self { channel: BlockingChannel::new(broker, timeout, environment), client_id: client_id.into() }
+        Self {
+            channel: BlockingChannel::new(broker, timeout, environment),
+            client_id: client_id.into(),
+        }
     }
 
     pub(crate) fn of(
@@ -94,10 +98,11 @@ impl SyncProducer {
             source: Arc::new(error),
         })?;
         let sent = self.channel.send(&frame);
-        let answered =
-            sent.and_then(|()| if read_response { self.channel.receive().map(Some) } else { Ok(None) });
+        let answered = sent
+            .and_then(|()| if read_response { self.channel.receive().map(Some) } else { Ok(None) });
         answered.map_err(|error| {
-            // The broker may still answer. Close the connection, so that the next request does not get this response.
+            // The broker may still answer. Close the connection, so that the next request does not
+            // get this response.
             self.channel.disconnect();
             RequestError::NoResponse { broker: self.broker().clone(), source: Arc::new(error) }
         })

@@ -28,7 +28,8 @@ async fn old_producer_finds_the_new_leader_after_a_broker_failure() -> Result<()
         .on_refresh(move |report| reports.lock().unwrap().extend(report.attempts.clone()))
         .build()?;
     let producer = tokio::task::spawn_blocking(move || {
-        producer.send(vec![KeyedMessage::new("t", "a"), KeyedMessage::new("t", "b").with_key("k")])?;
+        producer
+            .send(vec![KeyedMessage::new("t", "a"), KeyedMessage::new("t", "b").with_key("k")])?;
         Ok::<_, milena_incident::old_producer::SendError>(producer)
     })
     .await??;
@@ -50,7 +51,8 @@ async fn old_producer_finds_the_new_leader_after_a_broker_failure() -> Result<()
     let mut values = read_back(&cluster.bootstrap()).await?;
     // The producer has no sequence numbers. If a response is lost, the retry writes a duplicate.
     values.dedup();
-    let expected = ["a".to_owned(), "b".to_owned()].into_iter().chain((0..sent).map(|n| format!("c{n}")));
+    let expected =
+        ["a".to_owned(), "b".to_owned()].into_iter().chain((0..sent).map(|n| format!("c{n}")));
     assert_eq!(values, expected.collect::<Vec<_>>());
     cluster.shutdown().await?;
     Ok(())

@@ -12,7 +12,8 @@ fn one_per_partition() -> Vec<milena_incident::old_producer::KeyedMessage> {
     (0..3).map(|partition| to_partition(partition, "a")).collect()
 }
 
-/// Creates a producer, ends the host of broker 3, moves its leaderships, and sends until the producer uses the new leaders.
+/// Creates a producer, ends the host of broker 3, moves its leaderships, and sends until the
+/// producer uses the new leaders.
 fn producer_after_failure(
     seed: u64,
     health: Health,
@@ -22,7 +23,8 @@ fn producer_after_failure(
     let producer = world.producer(seed, settings);
     producer.send(one_per_partition()).unwrap();
     world.kill_host(3, health);
-    // The connection to the dead broker is still open. Some sends may fail until the producer has refreshed its metadata.
+    // The connection to the dead broker is still open. Some sends may fail until the producer has
+    // refreshed its metadata.
     while producer.send(one_per_partition()).is_err() {}
     world.advance(TEN_MINUTES);
     world.take_events();
@@ -32,9 +34,10 @@ fn producer_after_failure(
 
 #[test]
 fn refresh_from_a_dead_host_blocks_for_request_timeout() {
-    for (settings, timeout) in
-        [(&[][..], REQUEST_TIMEOUT), (&[("request.timeout.ms", "2500")], Duration::from_millis(2500))]
-    {
+    for (settings, timeout) in [
+        (&[][..], REQUEST_TIMEOUT),
+        (&[("request.timeout.ms", "2500")], Duration::from_millis(2500)),
+    ] {
         let (world, producer) = producer_after_failure(11, Health::Unreachable, settings);
         let mut first = 0;
         for _ in 0..300 {
@@ -43,7 +46,11 @@ fn refresh_from_a_dead_host_blocks_for_request_timeout() {
             let asked = world.asked_brokers().remove(0);
             let picked = asked[0] == 3;
             assert_eq!(took, if picked { timeout } else { Duration::ZERO }, "{asked:?}");
-            assert_eq!(asked.len(), if picked { 2 } else { 1 }, "the next broker answers: {asked:?}");
+            assert_eq!(
+                asked.len(),
+                if picked { 2 } else { 1 },
+                "the next broker answers: {asked:?}"
+            );
             first += u32::from(picked);
             // Sends are not blocked until the next refresh.
             let (took, sent) = world.measure(|| producer.send(one_per_partition()));
@@ -51,8 +58,15 @@ fn refresh_from_a_dead_host_blocks_for_request_timeout() {
             assert_eq!((took, world.asked_brokers().len()), (Duration::ZERO, 0));
             world.advance(TEN_MINUTES);
         }
-        assert!((60..=140).contains(&first), "the dead broker was first {first} times of 300, not about 100");
-        assert_eq!(produced(&world.take_events()).len(), 300 * 2 * 3, "all messages are sent, but late");
+        assert!(
+            (60..=140).contains(&first),
+            "the dead broker was first {first} times of 300, not about 100"
+        );
+        assert_eq!(
+            produced(&world.take_events()).len(),
+            300 * 2 * 3,
+            "all messages are sent, but late"
+        );
     }
 }
 
@@ -77,7 +91,11 @@ fn host_without_a_broker_does_not_block() {
     for _ in 0..100 {
         let (took, sent) = world.measure(|| producer.send(one_per_partition()));
         sent.unwrap();
-        assert_eq!(took, Duration::ZERO, "a live host with the address of the dead one is a workaround");
+        assert_eq!(
+            took,
+            Duration::ZERO,
+            "a live host with the address of the dead one is a workaround"
+        );
         picked += world.asked_brokers().iter().filter(|asked| asked[0] == 3).count();
         world.advance(TEN_MINUTES);
     }

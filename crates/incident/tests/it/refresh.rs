@@ -48,7 +48,8 @@ fn negative_interval_disables_the_refresh() {
     world.kill_host(3, Health::Unreachable);
     for _ in 0..100 {
         world.advance(TEN_MINUTES);
-        let (took, sent) = world.measure(|| producer.send(vec![to_partition(0, "b"), to_partition(1, "c")]));
+        let (took, sent) =
+            world.measure(|| producer.send(vec![to_partition(0, "b"), to_partition(1, "c")]));
         sent.unwrap();
         assert_eq!(took, Duration::ZERO);
     }
@@ -117,10 +118,13 @@ fn metadata_error_names_topics_and_brokers() {
     for id in 1..=3 {
         world.set(id, Health::Unreachable);
     }
-    let producer = world.producer(1, &[("message.send.max.retries", "0"), ("retry.backoff.ms", "0")]);
+    let producer =
+        world.producer(1, &[("message.send.max.retries", "0"), ("retry.backoff.ms", "0")]);
     let (took, sent) = world.measure(|| producer.send(vec![to_partition(0, "a")]));
     let error = sent.unwrap_err();
-    let SendError::FailedToSend { messages: 1, tries: 1, cause, .. } = &error else { panic!("{error}") };
+    let SendError::FailedToSend { messages: 1, tries: 1, cause, .. } = &error else {
+        panic!("{error}")
+    };
     let SendError::NoMetadata { topics, brokers, .. } = &**cause else { panic!("{error}") };
     assert_eq!(topics, &["t"]);
     assert_eq!(brokers.len(), 3);
@@ -128,7 +132,8 @@ fn metadata_error_names_topics_and_brokers() {
     for part in ["\"t\"", "b1:1", "b2:2", "b3:3", "10000 ms (request.timeout.ms)"] {
         assert!(text.contains(part), "{part}: {text}");
     }
-    // Three refreshes with three brokers each: the regular one, the one for the unknown topic, and the one after the failure.
+    // Three refreshes with three brokers each: the regular one, the one for the unknown topic, and
+    // the one after the failure.
     assert_eq!(took, REQUEST_TIMEOUT * 9);
     assert_eq!(
         world.take_refreshes().iter().map(|report| report.attempts.len()).collect::<Vec<_>>(),
@@ -168,7 +173,10 @@ fn keyless_messages_use_one_partition_until_the_next_refresh() {
         let events = world.take_events();
         let produced = produced(&events);
         assert_eq!(produced.len(), 40);
-        assert!(produced.iter().all(|(_, partition, _)| *partition == produced[0].1), "{produced:?}");
+        assert!(
+            produced.iter().all(|(_, partition, _)| *partition == produced[0].1),
+            "{produced:?}"
+        );
         seen.push(produced[0].1);
         world.advance(TEN_MINUTES);
     }

@@ -63,7 +63,9 @@ fn failure_of_one_partition_does_not_affect_others() {
     let events = world.take_events();
     assert_eq!(produced(&events), [(1, 0, "a"), (1, 0, "d"), (1, 1, "b")]);
     let error = outcome.unwrap_err();
-    let SendError::FailedToSend { messages: 1, tries: 2, cause, .. } = &error else { panic!("{error}") };
+    let SendError::FailedToSend { messages: 1, tries: 2, cause, .. } = &error else {
+        panic!("{error}")
+    };
     assert!(matches!(**cause, SendError::NoLeader(_)), "{error}");
 }
 
@@ -96,7 +98,10 @@ fn partition_key_selects_the_partition() {
     assert_eq!(produced(&world.take_events()), [(3, 2, "a")]);
     let error = producer.send(vec![to_partition(3, "a")]).unwrap_err();
     let SendError::FailedToSend { cause, .. } = &error else { panic!("{error}") };
-    assert!(matches!(**cause, SendError::NoSuchPartition { partition: 3, partitions: 3, .. }), "{error}");
+    assert!(
+        matches!(**cause, SendError::NoSuchPartition { partition: 3, partitions: 3, .. }),
+        "{error}"
+    );
     assert!(error.to_string().contains("0 to 2"), "{error}");
 }
 
@@ -110,5 +115,8 @@ fn closed_producer_rejects_messages() {
     let closed = |events: &Event| matches!(events, Event::Closed(_));
     assert!(world.take_events().iter().all(closed));
     assert!(matches!(producer.send(vec![to_partition(0, "b")]), Err(SendError::Closed)));
-    assert!(Producer::builder(ProducerConfig::default()).build().is_err(), "a broker list is required");
+    assert!(
+        Producer::builder(ProducerConfig::default()).build().is_err(),
+        "a broker list is required"
+    );
 }

@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use milena_incident::old_producer::{
-    BrokerAddress, Environment, KeyedMessage, Partitioner, Producer, ProducerConfig, RefreshReport, Socket,
+    BrokerAddress, Environment, KeyedMessage, Partitioner, Producer, ProducerConfig, RefreshReport,
+    Socket,
 };
 use milena_protocol::messages::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
-    MetadataResponseTopic, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    MetadataResponseTopic, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceResponse,
 };
 use milena_protocol::records::RecordBatches;
 use milena_protocol::{
@@ -111,7 +113,8 @@ impl World {
         self.lock().health.insert(broker, health);
     }
 
-    /// Ends the host of a broker. The broker is removed from the metadata, and other brokers lead its partitions.
+    /// Ends the host of a broker. The broker is removed from the metadata, and other brokers lead
+    /// its partitions.
     pub(crate) fn kill_host(&self, broker: i32, health: Health) {
         let mut state = self.lock();
         state.health.insert(broker, health);
@@ -148,8 +151,9 @@ impl World {
 
     /// The brokers that each refresh since the last call has asked.
     pub(crate) fn asked_brokers(&self) -> Vec<Vec<u16>> {
-        let asked =
-            |report: &RefreshReport| report.attempts.iter().map(|attempt| attempt.broker.port).collect();
+        let asked = |report: &RefreshReport| {
+            report.attempts.iter().map(|attempt| attempt.broker.port).collect()
+        };
         self.take_refreshes().iter().map(asked).collect()
     }
 

@@ -4,7 +4,9 @@ use std::iter::FusedIterator;
 
 use bytes::Bytes;
 
-use super::{LegacyRecordBatch, LegacyRecords, Record, RecordBatch, Records, RecordsError, TimestampType};
+use super::{
+    LegacyRecordBatch, LegacyRecords, Record, RecordBatch, Records, RecordsError, TimestampType,
+};
 
 /// The position of the format number (magic), which is the same in all formats.
 const MAGIC_OFFSET: usize = 16;
@@ -18,7 +20,8 @@ pub enum AnyRecordBatch {
     Legacy(LegacyRecordBatch),
 }
 
-/// Consecutive batches of any message format. [`RecordBatches`](super::RecordBatches) supports only format 2.
+/// Consecutive batches of any message format. [`RecordBatches`](super::RecordBatches) supports only
+/// format 2.
 #[derive(Debug, Clone)]
 pub struct AnyRecordBatches {
     rest: Bytes,
@@ -65,8 +68,8 @@ impl AnyRecordBatch {
         }
     }
 
-    /// The original first offset of the batch. For compressed messages of formats 0 and 1, only the last offset is known before
-    /// decompression, so this returns the last offset.
+    /// The original first offset of the batch. For compressed messages of formats 0 and 1, only the
+    /// last offset is known before decompression, so this returns the last offset.
     pub fn base_offset(&self) -> i64 {
         match self {
             Self::Current(batch) => batch.header().base_offset,
@@ -124,7 +127,8 @@ impl AnyRecordBatches {
         &self.rest
     }
 
-    /// After the end of the iteration: the size in bytes of the incomplete batch, or of its header if that is incomplete too.
+    /// After the end of the iteration: the size in bytes of the incomplete batch, or of its header
+    /// if that is incomplete too.
     pub fn truncated(&self) -> Option<usize> {
         if self.failed || self.rest.is_empty() {
             return None;

@@ -16,7 +16,8 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// The attributes of a batch: codec (bits 0 to 2), timestamp type (3), transactional (4), control (5), delete horizon (6).
+/// The attributes of a batch: codec (bits 0 to 2), timestamp type (3), transactional (4), control
+/// (5), delete horizon (6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Attributes(
     /// The encoded bits.
@@ -49,7 +50,8 @@ impl Attributes {
         self.0 & CONTROL_MASK != 0
     }
 
-    /// Whether the base timestamp is the delete horizon: the time from which compaction can remove the tombstones (KIP-534).
+    /// Whether the base timestamp is the delete horizon: the time from which compaction can remove
+    /// the tombstones (KIP-534).
     pub fn has_delete_horizon(self) -> bool {
         self.0 & DELETE_HORIZON_MASK != 0
     }

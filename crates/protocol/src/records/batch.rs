@@ -4,7 +4,9 @@ use bytes::{Buf, Bytes};
 
 use super::builder::write_header;
 use super::header::checksum;
-use super::{BATCH_HEADER_LEN, BatchHeader, Compression, Records, RecordsError, TimestampType, compression};
+use super::{
+    BATCH_HEADER_LEN, BatchHeader, Compression, Records, RecordsError, TimestampType, compression,
+};
 
 /// One complete batch: its parsed header and its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,8 +18,9 @@ pub struct RecordBatch {
 
 /// Consecutive batches, for example from a fetch response or a part of a segment.
 ///
-/// Brokers limit fetch responses by bytes, so the last batch is often incomplete. The iteration ends there without an error, and
-/// [`truncated`](Self::truncated) returns the size of this batch. It also ends after the first error.
+/// Brokers limit fetch responses by bytes, so the last batch is often incomplete. The iteration
+/// ends there without an error, and [`truncated`](Self::truncated) returns the size of this batch.
+/// It also ends after the first error.
 #[derive(Debug, Clone)]
 pub struct RecordBatches {
     rest: Bytes,
@@ -30,8 +33,8 @@ impl RecordBatch {
     /// Does not check the CRC: see [`check_crc`](Self::check_crc).
     ///
     /// # Errors
-    /// [`RecordsError::Truncated`] if the batch is incomplete, [`RecordsError::UnsupportedMagic`] for another format,
-    /// [`RecordsError::Malformed`] for invalid lengths and counts.
+    /// [`RecordsError::Truncated`] if the batch is incomplete, [`RecordsError::UnsupportedMagic`]
+    /// for another format, [`RecordsError::Malformed`] for invalid lengths and counts.
     pub fn parse(buf: &mut Bytes) -> Result<Self, RecordsError> {
         let header = BatchHeader::parse(buf)?;
         let size = header.size_in_bytes();
@@ -72,11 +75,13 @@ impl RecordBatch {
         if found == expected { Ok(()) } else { Err(RecordsError::BadCrc { expected, found }) }
     }
 
-    /// The records, decoded one by one. Decompresses a compressed batch first. Does not copy an uncompressed one.
+    /// The records, decoded one by one. Decompresses a compressed batch first. Does not copy an
+    /// uncompressed one.
     ///
     /// # Errors
-    /// [`RecordsError::UnknownCompression`], [`RecordsError::Decompress`], or [`RecordsError::InflatesPast`] if the records have more than
-    /// `limit_inflated` bytes. Memory grows with the decompressed data, and does not depend on a size in the batch.
+    /// [`RecordsError::UnknownCompression`], [`RecordsError::Decompress`], or
+    /// [`RecordsError::InflatesPast`] if the records have more than `limit_inflated` bytes. Memory
+    /// grows with the decompressed data, and does not depend on a size in the batch.
     pub fn records(&self, limit_inflated: usize) -> Result<Records, RecordsError> {
         Ok(Records::new(&self.header, self.body(limit_inflated)?))
     }
@@ -101,8 +106,9 @@ impl RecordBatch {
         self.header.attributes.is_control()
     }
 
-    /// The first 16 bytes with another base offset and leader epoch. A leader changes only these bytes when it stores a batch. The CRC does
-    /// not cover them, so it writes the other [`bytes`](Self::bytes) unchanged, from byte 16 on.
+    /// The first 16 bytes with another base offset and leader epoch. A leader changes only these
+    /// bytes when it stores a batch. The CRC does not cover them, so it writes the other
+    /// [`bytes`](Self::bytes) unchanged, from byte 16 on.
     pub fn patch_prefix(&self, base_offset: i64, leader_epoch: i32) -> [u8; 16] {
         let mut prefix = [0; 16];
         prefix[..8].copy_from_slice(&base_offset.to_be_bytes());
@@ -112,7 +118,11 @@ impl RecordBatch {
     }
 
     /// A copy with another timestamp type and maximum timestamp, and a new CRC.
-    pub(super) fn with_timestamps(&self, timestamp_type: TimestampType, max_timestamp: i64) -> Self {
+    pub(super) fn with_timestamps(
+        &self,
+        timestamp_type: TimestampType,
+        max_timestamp: i64,
+    ) -> Self {
         let attributes = self.header.attributes.with_timestamp_type(timestamp_type);
         let mut header = BatchHeader { attributes, max_timestamp, ..self.header };
         let mut bytes = self.bytes.to_vec();
@@ -132,7 +142,8 @@ impl RecordBatches {
         &self.rest
     }
 
-    /// After the end of the iteration: the size of the incomplete batch in bytes, or 61 if its header is incomplete too.
+    /// After the end of the iteration: the size of the incomplete batch in bytes, or 61 if its
+    /// header is incomplete too.
     pub fn truncated(&self) -> Option<usize> {
         match BatchHeader::parse(&self.rest) {
             _ if self.failed || !self.rest.has_remaining() => None,

@@ -2,21 +2,22 @@ use super::header::checksum;
 use super::record::{Header, length_of, nullable_size, push_headers};
 use super::{
     Attributes, BATCH_HEADER_LEN, BatchHeader, Compression, Headers, LOG_OVERHEAD, MAGIC,
-    NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, Record,
-    RecordsError, compression, varint,
+    NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP,
+    Record, RecordsError, compression, varint,
 };
 
 /// Maximum size of a batch: its length field has 32 bits.
 const MAX_BATCH: usize = i32::MAX as usize;
 
-/// Space for the fields before the key, and the length of the value: length 5, attributes 1, timestamp delta 10, offset delta 5, key length
-/// 5, value length 5.
+/// Space for the fields before the key, and the length of the value: length 5, attributes 1,
+/// timestamp delta 10, offset delta 5, key length 5, value length 5.
 const FIXED: usize = 32;
 
 /// An open batch. Its buffer has 61 bytes of space for the header, and then the encoded records.
 ///
-/// `append` encodes a record directly into the buffer. It copies the data once, and allocates only if the buffer is full. The producer id,
-/// epoch and sequence are needed only for [`seal`](Self::seal).
+/// `append` encodes a record directly into the buffer. It copies the data once, and allocates only
+/// if the buffer is full. The producer id, epoch and sequence are needed only for
+/// [`seal`](Self::seal).
 #[derive(Debug, Clone)]
 pub struct BatchBuilder {
     /// Always has at least the space for the header.
@@ -64,8 +65,11 @@ impl BatchBuilder {
     /// Creates an empty batch. Clears `buffer` and reuses its memory.
     pub fn new(mut buffer: Vec<u8>) -> Self {
         open_gap(&mut buffer);
-        let summary =
-            RecordsSummary { record_count: 0, base_timestamp: NO_TIMESTAMP, max_timestamp: NO_TIMESTAMP };
+        let summary = RecordsSummary {
+            record_count: 0,
+            base_timestamp: NO_TIMESTAMP,
+            max_timestamp: NO_TIMESTAMP,
+        };
         Self { buffer, summary }
     }
 
@@ -83,11 +87,12 @@ impl BatchBuilder {
 
     /// Appends a record. Returns its index in the batch.
     ///
-    /// `timestamp` is in milliseconds since the epoch. −1 means none. The timestamp of the first record is the base timestamp.
+    /// `timestamp` is in milliseconds since the epoch. −1 means none. The timestamp of the first
+    /// record is the base timestamp.
     ///
     /// # Panics
-    /// If the batch would have more than `i32::MAX` bytes, which its length field does not allow. Callers reject larger records before,
-    /// with `max.request.size`.
+    /// If the batch would have more than `i32::MAX` bytes, which its length field does not allow.
+    /// Callers reject larger records before, with `max.request.size`.
     #[inline]
     pub fn append(
         &mut self,
@@ -106,7 +111,8 @@ impl BatchBuilder {
         index
     }
 
-    /// Like [`append`](Self::append), but also forwards the headers of a consumed record, which come before the other headers.
+    /// Like [`append`](Self::append), but also forwards the headers of a consumed record, which
+    /// come before the other headers.
     ///
     /// # Panics
     /// Like [`append`](Self::append).
@@ -128,7 +134,8 @@ impl BatchBuilder {
         index
     }
 
-    /// Appends a record from another batch. Copies the encoded headers, even if their keys are not UTF-8. The record gets a new offset.
+    /// Appends a record from another batch. Copies the encoded headers, even if their keys are not
+    /// UTF-8. The record gets a new offset.
     ///
     /// # Panics
     /// See [`append`](Self::append).
@@ -140,7 +147,8 @@ impl BatchBuilder {
         index
     }
 
-    /// The exact number of bytes that [`append_record`](Self::append_record) would add for this record.
+    /// The exact number of bytes that [`append_record`](Self::append_record) would add for this
+    /// record.
     pub fn size_of(&self, record: &Record) -> usize {
         let body = self.body_size(record.timestamp, record.payload_size());
         varint::size(body as i64) + body
@@ -157,7 +165,8 @@ impl BatchBuilder {
         self.buffer.capacity()
     }
 
-    /// Grows the buffer for a batch of `bytes`, with the header, but not more than that. Appends up to this size do not allocate.
+    /// Grows the buffer for a batch of `bytes`, with the header, but not more than that. Appends up
+    /// to this size do not allocate.
     pub fn reserve_to(&mut self, bytes: usize) {
         self.buffer.reserve_exact((bytes + FIXED).saturating_sub(self.buffer.len()));
     }
@@ -206,20 +215,26 @@ impl BatchBuilder {
         self.buffer
     }
 
-    /// Writes the header and the CRC-32C. Returns the complete uncompressed batch in the same buffer.
+    /// Writes the header and the CRC-32C. Returns the complete uncompressed batch in the same
+    /// buffer.
     pub fn seal(self, seal: Seal) -> Vec<u8> {
         self.uncompressed().seal(seal)
     }
 
     /// The batch without compression, to be sealed later.
     pub fn uncompressed(self) -> CompressedBatch {
-        CompressedBatch { buffer: self.buffer, compression: Compression::None, summary: self.summary }
+        CompressedBatch {
+            buffer: self.buffer,
+            compression: Compression::None,
+            summary: self.summary,
+        }
     }
 
     /// Compresses the records into `out`. Clears `out` and reuses its memory.
     ///
-    /// The result depends only on the records, the codec and the level. The builder does not change. The result is compressed even if it is
-    /// larger than the input, as in Kafka. `level` must be in [`Compression::levels`]. `None` is the default of the codec.
+    /// The result depends only on the records, the codec and the level. The builder does not
+    /// change. The result is compressed even if it is larger than the input, as in Kafka. `level`
+    /// must be in [`Compression::levels`]. `None` is the default of the codec.
     ///
     /// # Errors
     /// [`RecordsError::Level`] if the codec does not have this level.
@@ -234,7 +249,8 @@ impl BatchBuilder {
         Ok(CompressedBatch { buffer: out, compression: codec, summary: self.summary })
     }
 
-    /// Encodes a record without its headers, and reserves `headers` bytes for the headers and their count.
+    /// Encodes a record without its headers, and reserves `headers` bytes for the headers and their
+    /// count.
     #[inline]
     fn open_record(
         &mut self,
@@ -368,8 +384,9 @@ impl Default for Seal {
     }
 }
 
-/// A copy of the batch in `out` with another producer id, epoch and sequence, and a new CRC. It is needed after an epoch bump, for a batch
-/// that no broker has stored. Clears `out` and reuses its memory.
+/// A copy of the batch in `out` with another producer id, epoch and sequence, and a new CRC. It is
+/// needed after an epoch bump, for a batch that no broker has stored. Clears `out` and reuses its
+/// memory.
 ///
 /// # Errors
 /// [`RecordsError`] if `batch` is not exactly one batch.
@@ -382,7 +399,10 @@ pub fn reseal(
 ) -> Result<Vec<u8>, RecordsError> {
     let header = BatchHeader::parse(batch)?;
     if header.size_in_bytes() > batch.len() {
-        return Err(RecordsError::Truncated { needed: header.size_in_bytes(), available: batch.len() });
+        return Err(RecordsError::Truncated {
+            needed: header.size_in_bytes(),
+            available: batch.len(),
+        });
     }
     if header.size_in_bytes() < batch.len() {
         return Err(RecordsError::malformed("bytes after the batch"));
@@ -407,7 +427,11 @@ pub(super) fn write_header(batch: &mut [u8], mut header: BatchHeader) -> u32 {
 
 /// The size of key, value and headers with their length fields and the header count.
 #[inline]
-pub(super) fn payload_size(key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header<'_>]) -> usize {
+pub(super) fn payload_size(
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: &[Header<'_>],
+) -> usize {
     nullable_size(key) + nullable_size(value) + headers_size(headers)
 }
 
@@ -422,10 +446,11 @@ fn header_size(header: &Header<'_>) -> usize {
     varint::size(header.key.len() as i64) + header.key.len() + nullable_size(header.value)
 }
 
-/// Appends the bytes that `write` puts at the start of an array of `N` zeros. `write` returns how many it has written.
+/// Appends the bytes that `write` puts at the start of an array of `N` zeros. `write` returns how
+/// many it has written.
 ///
-/// The bytes are written directly to the buffer. An array on the stack would be slower: the CPU would have to wait for the single stores
-/// before it could copy them with one wide load.
+/// The bytes are written directly to the buffer. An array on the stack would be slower: the CPU
+/// would have to wait for the single stores before it could copy them with one wide load.
 #[inline]
 fn write_short<const N: usize>(buffer: &mut Vec<u8>, write: impl FnOnce(&mut [u8; N]) -> usize) {
     let start = buffer.len();

@@ -47,7 +47,8 @@ impl Compression {
 
     /// The valid levels of `compression.<codec>.level` (KIP-390). `None` for codecs without levels.
     ///
-    /// The lz4 library in Rust has only one level. The zstd library in Rust uses −7 for all lower levels.
+    /// The lz4 library in Rust has only one level. The zstd library in Rust uses −7 for all lower
+    /// levels.
     pub fn levels(self) -> Option<RangeInclusive<i32>> {
         match self {
             Self::None | Self::Snappy => None,

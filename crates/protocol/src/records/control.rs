@@ -25,16 +25,21 @@ pub enum ControlType {
 }
 
 impl ControlType {
-    /// Parses the key of a control record: a version, then the type. Later versions may have more fields.
+    /// Parses the key of a control record: a version, then the type. Later versions may have more
+    /// fields.
     ///
     /// # Errors
     /// [`RecordsError`] if the key has fewer than 4 bytes, or a negative version.
     pub fn from_key(key: &[u8]) -> Result<Self, RecordsError> {
         let Some([v0, v1, t0, t1]) = key.first_chunk().copied() else {
-            return Err(RecordsError::malformed("the key of a control record has fewer than 4 bytes"));
+            return Err(RecordsError::malformed(
+                "the key of a control record has fewer than 4 bytes",
+            ));
         };
         if i16::from_be_bytes([v0, v1]) < 0 {
-            return Err(RecordsError::malformed("the key of a control record has a negative version"));
+            return Err(RecordsError::malformed(
+                "the key of a control record has a negative version",
+            ));
         }
         Ok(match i16::from_be_bytes([t0, t1]) {
             0 => Self::Abort,
@@ -70,7 +75,8 @@ impl ControlType {
 }
 
 impl RecordBatch {
-    /// The type of the first control record. `None` for a data batch and for an empty control batch.
+    /// The type of the first control record. `None` for a data batch and for an empty control
+    /// batch.
     ///
     /// # Errors
     /// [`RecordsError`] if the record or its key is invalid.
@@ -85,7 +91,8 @@ impl RecordBatch {
     }
 }
 
-/// The end of a transaction. The leader of each partition in the transaction writes it (`EndTransactionMarker`, KIP-98).
+/// The end of a transaction. The leader of each partition in the transaction writes it
+/// (`EndTransactionMarker`, KIP-98).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndTransactionMarker {
     /// Whether the transaction was committed. Otherwise, it was aborted.
@@ -96,7 +103,13 @@ pub struct EndTransactionMarker {
 
 impl EndTransactionMarker {
     /// The control batch with this marker: one transactional record without a sequence number.
-    pub fn to_batch(self, timestamp: i64, producer_id: i64, producer_epoch: i16, buffer: Vec<u8>) -> Vec<u8> {
+    pub fn to_batch(
+        self,
+        timestamp: i64,
+        producer_id: i64,
+        producer_epoch: i16,
+        buffer: Vec<u8>,
+    ) -> Vec<u8> {
         let control_type = if self.commit { ControlType::Commit } else { ControlType::Abort };
         let mut value = [0; 6];
         value[2..].copy_from_slice(&self.coordinator_epoch.to_be_bytes());
@@ -111,9 +124,11 @@ impl EndTransactionMarker {
         })
     }
 
-    /// Returns the marker of a control batch. `None` for other batches, and if compaction has removed the record.
+    /// Returns the marker of a control batch. `None` for other batches, and if compaction has
+    /// removed the record.
     pub fn from_batch(batch: &RecordBatch) -> Option<Self> {
-        /// The size limit for a decompressed control batch. Control batches are small, and brokers never compress them.
+        /// The size limit for a decompressed control batch. Control batches are small, and brokers
+        /// never compress them.
         const MAX_INFLATED_BYTES: usize = 64 * 1024;
         if !batch.is_control() {
             return None;
@@ -130,10 +145,16 @@ impl EndTransactionMarker {
         let commit = match ControlType::from_key(key)? {
             ControlType::Commit => true,
             ControlType::Abort => false,
-            _ => return Err(RecordsError::malformed("the control record is not a transaction marker")),
+            _ => {
+                return Err(RecordsError::malformed(
+                    "the control record is not a transaction marker",
+                ));
+            }
         };
         let Some([_, _, epoch @ ..]) = value.first_chunk::<6>().copied() else {
-            return Err(RecordsError::malformed("the value of a transaction marker has fewer than 6 bytes"));
+            return Err(RecordsError::malformed(
+                "the value of a transaction marker has fewer than 6 bytes",
+            ));
         };
         Ok(Self { commit, coordinator_epoch: i32::from_be_bytes(epoch) })
     }
@@ -147,7 +168,8 @@ mod tests {
     fn control_types_are_encoded_and_decoded() {
         for id in -1..9 {
             let control_type =
-                ControlType::from_key(&[0, 0, i16::to_be_bytes(id)[0], i16::to_be_bytes(id)[1]]).unwrap();
+                ControlType::from_key(&[0, 0, i16::to_be_bytes(id)[0], i16::to_be_bytes(id)[1]])
+                    .unwrap();
             assert_eq!(control_type.id(), id);
             assert_eq!(ControlType::from_key(&control_type.to_key()), Ok(control_type));
         }

@@ -2,13 +2,14 @@ use super::Compression;
 
 /// Record batches are invalid, or a function got invalid arguments for them.
 ///
-/// [`Compress`](RecordsError::Compress) and [`Level`](RecordsError::Level) are errors of the caller. All other errors mean that the bytes
-/// are not valid. Kafka then returns CORRUPT_MESSAGE (wrong checksum or length), UNSUPPORTED_FOR_MESSAGE_FORMAT (old format) or
-/// INVALID_RECORD.
+/// [`Compress`](RecordsError::Compress) and [`Level`](RecordsError::Level) are errors of the
+/// caller. All other errors mean that the bytes are not valid. Kafka then returns CORRUPT_MESSAGE
+/// (wrong checksum or length), UNSUPPORTED_FOR_MESSAGE_FORMAT (old format) or INVALID_RECORD.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecordsError {
-    /// The batch is incomplete. This is normal at the end of a fetch response. Elsewhere, the data is damaged.
+    /// The batch is incomplete. This is normal at the end of a fetch response. Elsewhere, the data
+    /// is damaged.
     #[error("the batch is incomplete: it needs {needed} bytes, but there are only {available}")]
     Truncated {
         /// The size of the batch in its header, or the size of a header if that is incomplete too.
@@ -16,7 +17,8 @@ pub enum RecordsError {
         /// The number of available bytes.
         available: usize,
     },
-    /// The checksum in the header does not match the bytes: they were damaged in transit or on the disk.
+    /// The checksum in the header does not match the bytes: they were damaged in transit or on the
+    /// disk.
     #[error("wrong checksum: {expected:#010x} in the header, {found:#010x} for the received bytes")]
     BadCrc {
         /// The checksum in the header.
@@ -24,7 +26,8 @@ pub enum RecordsError {
         /// The computed checksum.
         found: u32,
     },
-    /// The message format is not 2. Functions that read old formats return this error for formats other than 0, 1 and 2.
+    /// The message format is not 2. Functions that read old formats return this error for formats
+    /// other than 0, 1 and 2.
     #[error("message format {0} is not supported")]
     UnsupportedMagic(i8),
     /// The codec id is unknown.

@@ -7,7 +7,8 @@ pub struct BatchHeader {
     pub base_offset: i64,
     /// The number of bytes after this field. The CRC does not cover it.
     pub batch_length: i32,
-    /// The epoch of the leader that has stored the batch, −1 before that. The CRC does not cover it.
+    /// The epoch of the leader that has stored the batch, −1 before that. The CRC does not cover
+    /// it.
     pub partition_leader_epoch: i32,
     /// The message format. Always 2.
     pub magic: i8,
@@ -15,11 +16,14 @@ pub struct BatchHeader {
     pub crc: u32,
     /// The codec, the timestamp type and flags.
     pub attributes: Attributes,
-    /// The offset of the last record minus the base offset. It does not change when compaction removes the last record.
+    /// The offset of the last record minus the base offset. It does not change when compaction
+    /// removes the last record.
     pub last_offset_delta: i32,
-    /// The base of the timestamp deltas of the records in milliseconds. It can be the delete horizon.
+    /// The base of the timestamp deltas of the records in milliseconds. It can be the delete
+    /// horizon.
     pub base_timestamp: i64,
-    /// The maximum timestamp in milliseconds. With LogAppendTime, it is the timestamp of all records.
+    /// The maximum timestamp in milliseconds. With LogAppendTime, it is the timestamp of all
+    /// records.
     pub max_timestamp: i64,
     /// The id of an idempotent producer, or −1.
     pub producer_id: i64,
@@ -34,8 +38,8 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// Parses the header at the start of `bytes`.
     ///
-    /// Fails if there are fewer than 61 bytes, for invalid lengths and counts, and for a message format other than 2, even if the rest of
-    /// the header is missing.
+    /// Fails if there are fewer than 61 bytes, for invalid lengths and counts, and for a message
+    /// format other than 2, even if the rest of the header is missing.
     pub fn parse(bytes: &[u8]) -> Result<Self, RecordsError> {
         if let Some(&magic) = bytes.get(16)
             && magic.cast_signed() != MAGIC
@@ -43,7 +47,10 @@ impl BatchHeader {
             return Err(RecordsError::UnsupportedMagic(magic.cast_signed()));
         }
         let Some(bytes) = bytes.first_chunk::<BATCH_HEADER_LEN>() else {
-            return Err(RecordsError::Truncated { needed: BATCH_HEADER_LEN, available: bytes.len() });
+            return Err(RecordsError::Truncated {
+                needed: BATCH_HEADER_LEN,
+                available: bytes.len(),
+            });
         };
         let header = Self {
             base_offset: i64::from_be_bytes(at(bytes, 0)),
@@ -61,7 +68,9 @@ impl BatchHeader {
             record_count: i32::from_be_bytes(at(bytes, 57)),
         };
         if header.batch_length < (BATCH_HEADER_LEN - LOG_OVERHEAD) as i32 {
-            return Err(RecordsError::malformed("the batch length is less than the size of a header"));
+            return Err(RecordsError::malformed(
+                "the batch length is less than the size of a header",
+            ));
         }
         if header.record_count < 0 {
             return Err(RecordsError::malformed("the record count is negative"));
@@ -111,7 +120,8 @@ impl BatchHeader {
         self.last_offset().wrapping_add(1)
     }
 
-    /// The sequence number of the last record. 0 follows `i32::MAX`. −1 if the batch has no sequence numbers.
+    /// The sequence number of the last record. 0 follows `i32::MAX`. −1 if the batch has no
+    /// sequence numbers.
     pub fn last_sequence(&self) -> i32 {
         if self.base_sequence < 0 {
             return super::NO_SEQUENCE;
@@ -183,7 +193,10 @@ mod tests {
         for magic in [0, 1, 3, -1] {
             bytes[16] = i8::cast_unsigned(magic);
             assert_eq!(BatchHeader::parse(&bytes), Err(RecordsError::UnsupportedMagic(magic)));
-            assert_eq!(BatchHeader::parse(&bytes[..17]), Err(RecordsError::UnsupportedMagic(magic)));
+            assert_eq!(
+                BatchHeader::parse(&bytes[..17]),
+                Err(RecordsError::UnsupportedMagic(magic))
+            );
         }
         assert_eq!(
             BatchHeader::parse(&bytes[..16]),

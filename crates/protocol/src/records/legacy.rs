@@ -1,8 +1,10 @@
-//! Message formats 0 and 1, which Kafka used before version 0.11. Brokers can still return such messages.
+//! Message formats 0 and 1, which Kafka used before version 0.11. Brokers can still return such
+//! messages.
 //!
-//! These formats have no batches: each message is independent. Compressed messages are the value of another message, the wrapper. In format
-//! 0, the inner messages have absolute offsets. In format 1, their offsets are relative to the first inner message, and the wrapper has the
-//! offset of the last one (KIP-31). Format 1 also added timestamps (KIP-32).
+//! These formats have no batches: each message is independent. Compressed messages are the value of
+//! another message, the wrapper. In format 0, the inner messages have absolute offsets. In format
+//! 1, their offsets are relative to the first inner message, and the wrapper has the offset of the
+//! last one (KIP-31). Format 1 also added timestamps (KIP-32).
 //!
 //! Kafka: `AbstractLegacyRecordBatch`, `LegacyRecord`.
 
@@ -11,8 +13,8 @@ use std::iter::FusedIterator;
 use bytes::{Buf, Bytes, TryGetError};
 
 use super::{
-    Attributes, Compression, Headers, LOG_OVERHEAD, NO_TIMESTAMP, Record, RecordsError, TimestampType,
-    compression,
+    Attributes, Compression, Headers, LOG_OVERHEAD, NO_TIMESTAMP, Record, RecordsError,
+    TimestampType, compression,
 };
 
 /// The size of the smallest message in bytes: checksum 4, magic 1, attributes 1, two lengths of 4.
@@ -28,7 +30,8 @@ pub struct LegacyRecordBatch {
     message: LegacyMessage,
 }
 
-/// The messages of one [`LegacyRecordBatch`], decoded one by one. The iteration ends after the first error.
+/// The messages of one [`LegacyRecordBatch`], decoded one by one. The iteration ends after the
+/// first error.
 #[derive(Debug, Clone)]
 pub struct LegacyRecords {
     /// The messages that were not read yet, each with offset, length and message.
@@ -54,15 +57,17 @@ impl LegacyRecordBatch {
     /// Removes one message from the start of `buf`. Does not change `buf` in case of an error.
     ///
     /// # Errors
-    /// [`RecordsError::Truncated`] if the message is incomplete, [`RecordsError::UnsupportedMagic`] for formats other than 0 and 1,
-    /// [`RecordsError::Malformed`] for invalid lengths.
+    /// [`RecordsError::Truncated`] if the message is incomplete, [`RecordsError::UnsupportedMagic`]
+    /// for formats other than 0 and 1, [`RecordsError::Malformed`] for invalid lengths.
     pub fn parse(buf: &mut Bytes) -> Result<Self, RecordsError> {
         let truncated = |needed| RecordsError::Truncated { needed, available: buf.len() };
-        let prefix = buf.first_chunk::<LOG_OVERHEAD>().ok_or(truncated(LOG_OVERHEAD + MIN_MESSAGE_LEN))?;
+        let prefix =
+            buf.first_chunk::<LOG_OVERHEAD>().ok_or(truncated(LOG_OVERHEAD + MIN_MESSAGE_LEN))?;
         let (offset, length) = prefix.split_first_chunk::<8>().unwrap_or((&[0; 8], &[]));
         let length = length.first_chunk().map_or(-1, |length| i32::from_be_bytes(*length));
         let length = usize::try_from(length).ok().filter(|length| *length >= MIN_MESSAGE_LEN);
-        let length = length.ok_or(RecordsError::malformed("the length of a message is too small"))?;
+        let length =
+            length.ok_or(RecordsError::malformed("the length of a message is too small"))?;
         let size = LOG_OVERHEAD + length;
         if size > buf.len() {
             return Err(truncated(size));
@@ -105,19 +110,26 @@ impl LegacyRecordBatch {
         let LegacyMessage { magic, attributes, timestamp, ref value, .. } = self.message;
         let codec = attributes.compression()?;
         if codec == Compression::None {
-            return Ok(LegacyRecords { rest: self.bytes.clone(), base_offset: 0, log_append_time: None });
+            return Ok(LegacyRecords {
+                rest: self.bytes.clone(),
+                base_offset: 0,
+                log_append_time: None,
+            });
         }
         if codec == Compression::Zstd {
             return Err(RecordsError::malformed("message formats 0 and 1 do not support zstd"));
         }
-        let value = value.as_ref().ok_or(RecordsError::malformed("a compressed message has no value"))?;
-        let decompress = if magic == 0 { compression::decompress_format_0 } else { compression::decompress };
+        let value =
+            value.as_ref().ok_or(RecordsError::malformed("a compressed message has no value"))?;
+        let decompress =
+            if magic == 0 { compression::decompress_format_0 } else { compression::decompress };
         let mut inflated = Vec::new();
         decompress(codec, value, limit_inflated, &mut inflated)?;
         let last = last_offset(&inflated)
             .ok_or(RecordsError::malformed("a compressed message contains no messages"))?;
         // Some versions of librdkafka wrote 0 as the offset of the wrapper.
-        let base_offset = if magic == 0 || self.offset == 0 { 0 } else { self.offset.wrapping_sub(last) };
+        let base_offset =
+            if magic == 0 || self.offset == 0 { 0 } else { self.offset.wrapping_sub(last) };
         if base_offset < 0 {
             return Err(RecordsError::malformed(
                 "the offset of a compressed message is less than the offsets inside",
@@ -134,7 +146,8 @@ fn last_offset(mut set: &[u8]) -> Option<i64> {
     let mut last = None;
     while let Some((offset, rest)) = set.split_first_chunk() {
         let Some((length, rest)) = rest.split_first_chunk() else { break };
-        let after = usize::try_from(i32::from_be_bytes(*length)).ok().and_then(|length| rest.get(length..));
+        let after =
+            usize::try_from(i32::from_be_bytes(*length)).ok().and_then(|length| rest.get(length..));
         let Some(after) = after else { break };
         last = Some(i64::from_be_bytes(*offset));
         set = after;
@@ -148,7 +161,9 @@ impl LegacyRecords {
         single.check_crc()?;
         let LegacyRecordBatch { offset, message, .. } = single;
         if message.attributes.compression()? != Compression::None {
-            return Err(RecordsError::malformed("a compressed message contains a compressed message"));
+            return Err(RecordsError::malformed(
+                "a compressed message contains a compressed message",
+            ));
         }
         Ok(Record {
             offset: self.base_offset.wrapping_add(offset),
@@ -174,7 +189,8 @@ impl Iterator for LegacyRecords {
         if record.is_err() {
             self.rest.clear();
         }
-        // Old producers could write an incomplete last message into a wrapper. Java's consumer ignores it too.
+        // Old producers could write an incomplete last message into a wrapper. Java's consumer
+        // ignores it too.
         Some(record).filter(|record| !matches!(record, Err(RecordsError::Truncated { .. })))
     }
 }
@@ -200,7 +216,9 @@ impl LegacyMessage {
 fn take_nullable(bytes: &mut Bytes) -> Result<Option<Bytes>, RecordsError> {
     let Ok(length) = usize::try_from(bytes.try_get_i32()?) else { return Ok(None) };
     if length > bytes.len() {
-        return Err(RecordsError::malformed("the key or value of a message is longer than the message"));
+        return Err(RecordsError::malformed(
+            "the key or value of a message is longer than the message",
+        ));
     }
     Ok(Some(bytes.split_to(length)))
 }

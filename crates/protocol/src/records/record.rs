@@ -13,7 +13,8 @@ use super::{BatchHeader, RecordsError, TimestampType};
 pub struct Record {
     /// The offset in the partition.
     pub offset: i64,
-    /// Milliseconds since the epoch: the timestamp of the record, or with LogAppendTime the maximum timestamp of the batch.
+    /// Milliseconds since the epoch: the timestamp of the record, or with LogAppendTime the maximum
+    /// timestamp of the batch.
     pub timestamp: i64,
     /// The key. It can be null.
     pub key: Option<Bytes>,
@@ -45,7 +46,8 @@ pub struct BorrowedRecord<'a> {
 pub struct Records {
     body: Bytes,
     at: usize,
-    /// The number of records that were not read yet, by the header of the batch. It may be wrong, so it is not used for allocations.
+    /// The number of records that were not read yet, by the header of the batch. It may be wrong,
+    /// so it is not used for allocations.
     left: u32,
     /// Whether the last record or an error was returned.
     done: bool,
@@ -54,9 +56,11 @@ pub struct Records {
     log_append_time: Option<i64>,
 }
 
-/// The headers of a record, in order and with duplicates (KIP-82). They are decoded during the iteration.
+/// The headers of a record, in order and with duplicates (KIP-82). They are decoded during the
+/// iteration.
 ///
-/// To build them, collect pairs of a key and a value, [`Header`]s, or the [`RecordHeader`]s of another record.
+/// To build them, collect pairs of a key and a value, [`Header`]s, or the [`RecordHeader`]s of
+/// another record.
 #[derive(Clone, Default)]
 pub struct Headers {
     /// The encoded headers. They were checked before, so decoding them cannot fail.
@@ -86,7 +90,8 @@ pub struct HeaderIter<'a> {
 }
 
 impl<'a> BorrowedRecord<'a> {
-    /// Iterates over the keys and values of the headers, in order. A key should be UTF-8, but it can be any bytes.
+    /// Iterates over the keys and values of the headers, in order. A key should be UTF-8, but it
+    /// can be any bytes.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
         let (bytes, mut cursor) = (self.headers, Cursor::new(self.headers, 0));
         std::iter::from_fn(move || {
@@ -111,7 +116,9 @@ impl Record {
 
     /// The size of key, value and headers with their length fields and the header count.
     pub(super) fn payload_size(&self) -> usize {
-        nullable_size(self.key.as_deref()) + nullable_size(self.value.as_deref()) + self.headers.size()
+        nullable_size(self.key.as_deref())
+            + nullable_size(self.value.as_deref())
+            + self.headers.size()
     }
 }
 
@@ -131,9 +138,11 @@ impl Records {
         }
     }
 
-    /// Returns the next record if it is valid and has one of these offsets. Otherwise it stays for [`next`](Self::next).
+    /// Returns the next record if it is valid and has one of these offsets. Otherwise it stays for
+    /// [`next`](Self::next).
     ///
-    /// This is the fast path of consumers. It is inlined, because moving a record costs more than decoding it.
+    /// This is the fast path of consumers. It is inlined, because moving a record costs more than
+    /// decoding it.
     #[inline(always)]
     pub fn next_within(&mut self, offsets: Range<i64>) -> Option<Record> {
         let fields = self.next_fields_within(offsets)?;
@@ -214,8 +223,9 @@ impl Iterator for Records {
         }
         if self.left == 0 {
             self.done = true;
-            return (self.at < self.body.len())
-                .then_some(Err(RecordsError::malformed("bytes after the last record of the batch")));
+            return (self.at < self.body.len()).then_some(Err(RecordsError::malformed(
+                "bytes after the last record of the batch",
+            )));
         }
         self.left -= 1;
         let record = self.read();
@@ -359,7 +369,9 @@ impl<'a> IntoIterator for &'a Headers {
 
 impl<'a> FromIterator<Header<'a>> for Headers {
     fn from_iter<I: IntoIterator<Item = Header<'a>>>(headers: I) -> Self {
-        Self::encode(headers, |buffer, header| push_header(buffer, header.key.as_bytes(), header.value))
+        Self::encode(headers, |buffer, header| {
+            push_header(buffer, header.key.as_bytes(), header.value)
+        })
     }
 }
 

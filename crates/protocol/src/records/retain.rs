@@ -1,11 +1,12 @@
-//! Rewrites a batch in a broker: with fewer records during log compaction, or with the codec of its topic.
+//! Rewrites a batch in a broker: with fewer records during log compaction, or with the codec of its
+//! topic.
 
 use bytes::Bytes;
 
 use super::builder::write_header;
 use super::{
-    Attributes, BATCH_HEADER_LEN, BatchHeader, Compression, LOG_OVERHEAD, Record, RecordBatch, RecordsError,
-    TimestampType, compression, varint,
+    Attributes, BATCH_HEADER_LEN, BatchHeader, Compression, LOG_OVERHEAD, Record, RecordBatch,
+    RecordsError, TimestampType, compression, varint,
 };
 
 /// The result of [`RecordBatch::retain`].
@@ -20,11 +21,12 @@ pub enum Retained {
 }
 
 impl RecordBatch {
-    /// Removes all records that `keep` returns false for. The other records keep their offsets. The batch keeps its first and last offset,
-    /// its producer id and its sequence numbers (`MemoryRecords.filterTo`).
+    /// Removes all records that `keep` returns false for. The other records keep their offsets. The
+    /// batch keeps its first and last offset, its producer id and its sequence numbers
+    /// (`MemoryRecords.filterTo`).
     ///
-    /// If the batch still has tombstones and no delete horizon, it gets `delete_horizon` (in milliseconds): compaction can remove the
-    /// tombstones after this time (KIP-534).
+    /// If the batch still has tombstones and no delete horizon, it gets `delete_horizon` (in
+    /// milliseconds): compaction can remove the tombstones after this time (KIP-534).
     ///
     /// # Errors
     /// See [`records`](Self::records), or an error of a record.
@@ -47,7 +49,8 @@ impl RecordBatch {
             Some(header.base_timestamp)
         } else {
             // A transaction marker expires like a tombstone.
-            (self.is_control() || kept.iter().any(|record| record.value.is_none())).then_some(delete_horizon)
+            (self.is_control() || kept.iter().any(|record| record.value.is_none()))
+                .then_some(delete_horizon)
         };
         let is_whole = i32::try_from(kept.len()) == Ok(header.record_count);
         if kept.is_empty() {
@@ -59,8 +62,8 @@ impl RecordBatch {
         self.rebuilt(&kept, horizon).map(Retained::Some)
     }
 
-    /// The batch without its records. It keeps its offsets, its producer id and its sequence numbers
-    /// (`DefaultRecordBatch.writeEmptyHeader`).
+    /// The batch without its records. It keeps its offsets, its producer id and its sequence
+    /// numbers (`DefaultRecordBatch.writeEmptyHeader`).
     #[must_use]
     pub fn without_records(&self) -> Self {
         let header = BatchHeader {
@@ -80,7 +83,11 @@ impl RecordBatch {
     ///
     /// # Errors
     /// See [`records`](Self::records).
-    pub fn with_compression(&self, codec: Compression, limit_inflated: usize) -> Result<Self, RecordsError> {
+    pub fn with_compression(
+        &self,
+        codec: Compression,
+        limit_inflated: usize,
+    ) -> Result<Self, RecordsError> {
         let mut bytes = vec![0; BATCH_HEADER_LEN];
         compression::compress(codec, None, &self.body(limit_inflated)?, &mut bytes)?;
         let attributes = self.header().attributes.with_compression(codec);
@@ -89,7 +96,8 @@ impl RecordBatch {
 
     fn rebuilt(&self, records: &[Record], horizon: Option<i64>) -> Result<Self, RecordsError> {
         let header = self.header();
-        let first_timestamp = records.first().map_or(header.base_timestamp, |record| record.timestamp);
+        let first_timestamp =
+            records.first().map_or(header.base_timestamp, |record| record.timestamp);
         let base_timestamp = horizon.unwrap_or(first_timestamp);
         let mut body = Vec::new();
         for record in records {
@@ -101,7 +109,8 @@ impl RecordBatch {
             Compression::None => bytes.extend_from_slice(&body),
             codec => compression::compress(codec, None, &body, &mut bytes)?,
         }
-        let newest = records.iter().map(|record| record.timestamp).max().unwrap_or(header.max_timestamp);
+        let newest =
+            records.iter().map(|record| record.timestamp).max().unwrap_or(header.max_timestamp);
         let attributes: Attributes = header.attributes.with_delete_horizon(horizon.is_some());
         let by_broker = attributes.timestamp_type() == TimestampType::LogAppendTime;
         let header = BatchHeader {
@@ -125,7 +134,8 @@ fn whole(mut header: BatchHeader, mut bytes: Vec<u8>) -> RecordBatch {
 fn write(body: &mut Vec<u8>, record: &Record, base_offset: i64, base_timestamp: i64) {
     let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);
     let offset_delta = record.offset.wrapping_sub(base_offset);
-    let length = 1 + varint::size(timestamp_delta) + varint::size(offset_delta) + record.payload_size();
+    let length =
+        1 + varint::size(timestamp_delta) + varint::size(offset_delta) + record.payload_size();
     varint::push(body, length as i64);
     // The attributes of a record are unused.
     body.push(0);
@@ -190,11 +200,15 @@ mod tests {
             let kept = whole.retain(LIMIT, HORIZON, |record| record.offset % 2 == 0).unwrap();
             let Retained::Some(kept) = kept else { panic!("{kept:?}") };
             assert_eq!(parsed(&kept), kept, "the header differs from the encoded one");
-            let expected: Vec<_> = all.iter().filter(|record| record.offset % 2 == 0).cloned().collect();
+            let expected: Vec<_> =
+                all.iter().filter(|record| record.offset % 2 == 0).cloned().collect();
             assert_eq!(records(&kept), expected);
             let (old, new) = (whole.header(), kept.header());
             assert_eq!((new.base_offset, new.last_offset()), (old.base_offset, old.last_offset()));
-            assert_eq!((new.base_sequence, new.last_sequence()), (old.base_sequence, old.last_sequence()));
+            assert_eq!(
+                (new.base_sequence, new.last_sequence()),
+                (old.base_sequence, old.last_sequence())
+            );
             assert_eq!((new.max_timestamp, new.record_count), (1_000, 3));
             assert_eq!(new.attributes.compression(), Ok(codec));
             assert!(!new.attributes.has_delete_horizon(), "the tombstone was removed");
@@ -204,12 +218,15 @@ mod tests {
     #[test]
     fn delete_horizon_is_set_only_once() {
         let whole = batch(Compression::None);
-        let Retained::Some(kept) = whole.retain(LIMIT, HORIZON, |_| true).unwrap() else { panic!() };
+        let Retained::Some(kept) = whole.retain(LIMIT, HORIZON, |_| true).unwrap() else {
+            panic!()
+        };
         assert!(kept.header().attributes.has_delete_horizon());
         assert_eq!(kept.header().base_timestamp, HORIZON);
         assert_eq!(records(&kept), records(&whole), "the records must not change");
         assert_eq!(kept.retain(LIMIT, HORIZON + 1, |_| true), Ok(Retained::All));
-        let Retained::Some(less) = kept.retain(LIMIT, HORIZON + 1, |record| record.offset != 10).unwrap()
+        let Retained::Some(less) =
+            kept.retain(LIMIT, HORIZON + 1, |record| record.offset != 10).unwrap()
         else {
             panic!()
         };
@@ -226,8 +243,14 @@ mod tests {
         assert!(records(&empty).is_empty());
         let header = empty.header();
         assert_eq!(empty.bytes().len(), BATCH_HEADER_LEN);
-        assert_eq!((header.base_offset, header.last_offset(), header.last_sequence()), (10, 14, 24));
-        assert_eq!((header.producer_id, header.producer_epoch, header.max_timestamp), (7, 1, 1_000));
+        assert_eq!(
+            (header.base_offset, header.last_offset(), header.last_sequence()),
+            (10, 14, 24)
+        );
+        assert_eq!(
+            (header.producer_id, header.producer_epoch, header.max_timestamp),
+            (7, 1, 1_000)
+        );
         assert_eq!(empty.retain(LIMIT, HORIZON, |_| false), Ok(Retained::All));
     }
 

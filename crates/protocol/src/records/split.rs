@@ -1,13 +1,18 @@
-use super::{BATCH_HEADER_LEN, BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordsError};
+use super::{
+    BATCH_HEADER_LEN, BatchBuilder, CompressedBatch, Compression, RecordBatch, RecordsError,
+};
 
-/// Divides a batch into smaller ones after a broker has rejected it as too large (`ProducerBatch.split`).
+/// Divides a batch into smaller ones after a broker has rejected it as too large
+/// (`ProducerBatch.split`).
 ///
-/// Keys, values, headers, timestamps, the codec and the order of the records do not change. Each new batch has at most `max_size` bytes
-/// *uncompressed*, unless it has only one record. A batch with two or more records is always divided, so that repeated splits end. The
-/// caller seals the new batches, and calculates their sequence numbers from [`CompressedBatch::record_count`].
+/// Keys, values, headers, timestamps, the codec and the order of the records do not change. Each
+/// new batch has at most `max_size` bytes *uncompressed*, unless it has only one record. A batch
+/// with two or more records is always divided, so that repeated splits end. The caller seals the
+/// new batches, and calculates their sequence numbers from [`CompressedBatch::record_count`].
 ///
 /// # Errors
-/// [`RecordsError`] if the batch is invalid (see [`RecordBatch::records`]), or if its codec does not have this `level`.
+/// [`RecordsError`] if the batch is invalid (see [`RecordBatch::records`]), or if its codec does
+/// not have this `level`.
 pub fn split(
     batch: &RecordBatch,
     max_size: usize,

@@ -1,4 +1,5 @@
-//! Kafka's zigzag varints (`ByteUtils.writeVarint`, `writeVarlong`): at most 5 bytes for 32 bits, and 10 bytes for 64 bits.
+//! Kafka's zigzag varints (`ByteUtils.writeVarint`, `writeVarlong`): at most 5 bytes for 32 bits,
+//! and 10 bytes for 64 bits.
 
 use super::RecordsError;
 
@@ -27,8 +28,8 @@ pub(super) const fn size(value: i64) -> usize {
     }
 }
 
-/// Writes `value` at position `at`. Returns the position after it. The caller must leave space for [`MAX_VARLONG`] bytes, or for 5 bytes
-/// with a 32-bit value.
+/// Writes `value` at position `at`. Returns the position after it. The caller must leave space for
+/// [`MAX_VARLONG`] bytes, or for 5 bytes with a 32-bit value.
 #[inline]
 pub(super) fn put<const N: usize>(out: &mut [u8; N], at: usize, value: i64) -> usize {
     let mut rest = zigzag(value);
@@ -64,10 +65,12 @@ impl<'a> Cursor<'a> {
         Self { rest: bytes.get(at..).unwrap_or_default(), end: bytes.len() }
     }
 
-    /// Returns a cursor for the next `length` bytes and skips them here. The positions are still relative to the original bytes.
+    /// Returns a cursor for the next `length` bytes and skips them here. The positions are still
+    /// relative to the original bytes.
     #[inline(always)]
     pub(super) fn split(&mut self, length: i32, what: &'static str) -> Result<Self, RecordsError> {
-        let split = usize::try_from(length).ok().and_then(|length| self.rest.split_at_checked(length));
+        let split =
+            usize::try_from(length).ok().and_then(|length| self.rest.split_at_checked(length));
         let Some((taken, rest)) = split else { return Err(RecordsError::Malformed { what }) };
         self.rest = rest;
         Ok(Self { rest: taken, end: self.end - rest.len() })
@@ -129,7 +132,8 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Returns the value and the bytes after it. With `&mut self`, the caller could not keep its cursor in registers.
+    /// Returns the value and the bytes after it. With `&mut self`, the caller could not keep its
+    /// cursor in registers.
     fn raw_long<const MAX: usize>(bytes: &[u8]) -> Option<(u64, &[u8])> {
         let mut value = 0u64;
         for (i, &byte) in bytes.iter().take(MAX).enumerate() {
@@ -171,9 +175,12 @@ mod tests {
     #[test]
     fn varints_of_all_sizes_are_encoded_and_decoded() {
         for shift in 0..64 {
-            for value in
-                [1i64 << shift, (1i64 << shift).wrapping_sub(1), -(1i64 << (shift % 63)), !(1i64 << shift)]
-            {
+            for value in [
+                1i64 << shift,
+                (1i64 << shift).wrapping_sub(1),
+                -(1i64 << (shift % 63)),
+                !(1i64 << shift),
+            ] {
                 let mut out = Vec::new();
                 push(&mut out, value);
                 assert_eq!(out.len(), size(value), "{value}");

@@ -15,7 +15,8 @@ const ARRAY_RESERVE_MAX: usize = 16 * 1024;
 pub struct Decoder {
     bytes: Bytes,
     position: usize,
-    /// The end of the readable bytes: the end of `bytes`, or of the current tagged field. `position <= end <= bytes.len()` always holds.
+    /// The end of the readable bytes: the end of `bytes`, or of the current tagged field.
+    /// `position <= end <= bytes.len()` always holds.
     end: usize,
     /// The number of elements that the following arrays may have.
     elements_left: usize,
@@ -28,8 +29,8 @@ impl Decoder {
         Self { bytes, position: 0, end, elements_left: usize::MAX }
     }
 
-    /// Rejects messages with more than `max` elements in all arrays together, including tagged fields. Without a limit, a decoded message
-    /// can need a hundred times the memory of its bytes.
+    /// Rejects messages with more than `max` elements in all arrays together, including tagged
+    /// fields. Without a limit, a decoded message can need a hundred times the memory of its bytes.
     pub fn limit_elements(&mut self, max: usize) {
         self.elements_left = max;
     }
@@ -203,7 +204,8 @@ impl Decoder {
         }
     }
 
-    /// Reads a byte field that cannot be null. Does not copy it: the result keeps the whole input in memory.
+    /// Reads a byte field that cannot be null. Does not copy it: the result keeps the whole input
+    /// in memory.
     ///
     /// # Errors
     /// [`DecodeError`] if it is null or incomplete.
@@ -237,11 +239,13 @@ impl Decoder {
         field: &'static str,
         read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
-        self.nullable_array(flexible, element_min, field, read)?.ok_or(DecodeError::UnexpectedNull { field })
+        self.nullable_array(flexible, element_min, field, read)?
+            .ok_or(DecodeError::UnexpectedNull { field })
     }
 
-    /// Reads an array or null. `element_min` is the minimum encoded size of an element in bytes. With it, an impossible count is rejected
-    /// before any allocation. After a small initial size, the memory grows only with the decoded elements.
+    /// Reads an array or null. `element_min` is the minimum encoded size of an element in bytes.
+    /// With it, an impossible count is rejected before any allocation. After a small initial size,
+    /// the memory grows only with the decoded elements.
     ///
     /// # Errors
     /// [`DecodeError`] if the count is impossible for the remaining bytes, or an error of `read`.
@@ -266,11 +270,13 @@ impl Decoder {
         Ok(Some(values))
     }
 
-    /// Reads the tagged fields at the end of a struct (KIP-482). Calls `read` for each field with its tag and a decoder that ends with the
-    /// field. `read` returns false for an unknown tag, which is then skipped.
+    /// Reads the tagged fields at the end of a struct (KIP-482). Calls `read` for each field with
+    /// its tag and a decoder that ends with the field. `read` returns false for an unknown tag,
+    /// which is then skipped.
     ///
     /// # Errors
-    /// [`DecodeError`] if a field is incomplete or longer than its value, if there are too many fields, or an error of `read`.
+    /// [`DecodeError`] if a field is incomplete or longer than its value, if there are too many
+    /// fields, or an error of `read`.
     pub fn tagged_fields(
         &mut self,
         field: &'static str,
@@ -302,7 +308,11 @@ impl Decoder {
     }
 
     /// The length of a byte field or the count of an array. `None` for null.
-    fn length(&mut self, flexible: bool, field: &'static str) -> Result<Option<usize>, DecodeError> {
+    fn length(
+        &mut self,
+        flexible: bool,
+        field: &'static str,
+    ) -> Result<Option<usize>, DecodeError> {
         let length = match flexible {
             true => self.compact_length(field)?,
             false => self.i32(field)?.into(),
@@ -349,8 +359,8 @@ impl Decoder {
 fn nullable(length: i64, field: &'static str) -> Result<Option<usize>, DecodeError> {
     match length {
         -1 => Ok(None),
-        length => {
-            usize::try_from(length).map(Some).map_err(|_| DecodeError::NegativeLength { field, length })
-        }
+        length => usize::try_from(length)
+            .map(Some)
+            .map_err(|_| DecodeError::NegativeLength { field, length }),
     }
 }

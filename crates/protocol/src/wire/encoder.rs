@@ -10,7 +10,8 @@ pub const PAYLOAD_CHUNK_MIN: usize = 1024;
 
 const MAX_LENGTH: usize = i32::MAX as usize;
 
-/// Writes a message as a list of chunks: small fields go into one buffer, and large byte fields are separate chunks.
+/// Writes a message as a list of chunks: small fields go into one buffer, and large byte fields are
+/// separate chunks.
 #[derive(Debug, Default)]
 pub struct Encoder {
     /// All bytes except the large byte fields.
@@ -129,7 +130,12 @@ impl Encoder {
     ///
     /// # Errors
     /// [`EncodeError`] if it is longer than 32,767 bytes.
-    pub fn string(&mut self, value: &str, flexible: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn string(
+        &mut self,
+        value: &str,
+        flexible: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         if value.len() > MAX_STRING {
             return Err(EncodeError::TooLong { field, len: value.len(), max: MAX_STRING });
         }
@@ -164,13 +170,19 @@ impl Encoder {
     ///
     /// # Errors
     /// [`EncodeError`] if it is longer than 2 GiB.
-    pub fn bytes(&mut self, value: &Bytes, flexible: bool, field: &'static str) -> Result<(), EncodeError> {
+    pub fn bytes(
+        &mut self,
+        value: &Bytes,
+        flexible: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         self.length(value.len(), flexible, field)?;
         self.payload(value);
         Ok(())
     }
 
-    /// Writes a byte field or null. It is not copied if it has at least [`PAYLOAD_CHUNK_MIN`] bytes.
+    /// Writes a byte field or null. It is not copied if it has at least [`PAYLOAD_CHUNK_MIN`]
+    /// bytes.
     ///
     /// # Errors
     /// [`EncodeError`] if it is longer than 2 GiB.
@@ -235,7 +247,8 @@ impl Encoder {
         write: impl FnOnce(&mut Self) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         self.unsigned_varint(tag);
-        // The size is known only after the value is written. The value is then moved to make space for the size.
+        // The size is known only after the value is written. The value is then moved to make space
+        // for the size.
         let (start, payloads, before) = (self.small.len(), self.payloads.len(), self.len());
         write(self)?;
         let size = self.len() - before;
@@ -252,7 +265,12 @@ impl Encoder {
         Ok(())
     }
 
-    fn length(&mut self, len: usize, flexible: bool, field: &'static str) -> Result<(), EncodeError> {
+    fn length(
+        &mut self,
+        len: usize,
+        flexible: bool,
+        field: &'static str,
+    ) -> Result<(), EncodeError> {
         if len > MAX_LENGTH {
             return Err(EncodeError::TooLong { field, len, max: MAX_LENGTH });
         }

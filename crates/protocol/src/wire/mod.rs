@@ -1,7 +1,8 @@
 //! The primitive types of the protocol: [`Encoder`] writes them, [`Decoder`] reads them.
 //!
-//! All integers are big-endian. The argument `flexible` means that the message has a flexible version (KIP-482): lengths are then unsigned
-//! varints of the length plus one, and zero means null.
+//! All integers are big-endian. The argument `flexible` means that the message has a flexible
+//! version (KIP-482): lengths are then unsigned varints of the length plus one, and zero means
+//! null.
 
 mod decoder;
 mod encoder;
@@ -11,5 +12,6 @@ mod tests;
 pub use decoder::Decoder;
 pub use encoder::{Encoder, PAYLOAD_CHUNK_MIN};
 
-/// Kafka's limit for strings. It also applies to flexible versions, although their length field could be larger.
+/// Kafka's limit for strings. It also applies to flexible versions, although their length field
+/// could be larger.
 const MAX_STRING: usize = i16::MAX as usize;

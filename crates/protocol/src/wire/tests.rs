@@ -43,7 +43,10 @@ fn numbers_are_big_endian() {
     assert_eq!(dec.f64(FIELD), Ok(1.5));
     assert_eq!(dec.uuid(FIELD), Ok(Uuid([9; 16])));
     assert_eq!(dec.expect_empty("Test"), Ok(()));
-    assert_eq!(dec.i8(FIELD), Err(DecodeError::Truncated { field: FIELD, needed: 1, remaining: 0 }));
+    assert_eq!(
+        dec.i8(FIELD),
+        Err(DecodeError::Truncated { field: FIELD, needed: 1, remaining: 0 })
+    );
 }
 
 #[test]
@@ -68,7 +71,10 @@ fn too_long_varints_are_rejected() {
     assert_eq!(reading(&[0xff, 0xff, 0xff, 0xff, 0x10]).unsigned_varint(FIELD), too_long);
     let too_long = Err(DecodeError::VarintTooLong { field: FIELD });
     assert_eq!(reading(&[0x80; 11]).varlong(FIELD), too_long);
-    assert_eq!(reading(&[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2]).varlong(FIELD), too_long);
+    assert_eq!(
+        reading(&[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2]).varlong(FIELD),
+        too_long
+    );
     assert!(matches!(reading(&[0x80]).unsigned_varint(FIELD), Err(DecodeError::Truncated { .. })));
 }
 
@@ -94,8 +100,14 @@ fn strings_can_be_null_and_must_be_utf8() {
     assert_eq!(written(|enc| enc.nullable_string(None, true, FIELD).unwrap()), [0]);
     assert_eq!(reading(&[0xff, 0xff]).nullable_string(false, FIELD), Ok(None));
     assert_eq!(reading(&[1]).nullable_string(true, FIELD), Ok(Some(String::new())));
-    assert_eq!(reading(&[0]).string(true, FIELD), Err(DecodeError::UnexpectedNull { field: FIELD }));
-    assert_eq!(reading(&[2, 0xc3]).string(true, FIELD), Err(DecodeError::InvalidUtf8 { field: FIELD }));
+    assert_eq!(
+        reading(&[0]).string(true, FIELD),
+        Err(DecodeError::UnexpectedNull { field: FIELD })
+    );
+    assert_eq!(
+        reading(&[2, 0xc3]).string(true, FIELD),
+        Err(DecodeError::InvalidUtf8 { field: FIELD })
+    );
     let negative = DecodeError::NegativeLength { field: FIELD, length: -2 };
     assert_eq!(reading(&[0xff, 0xfe]).string(false, FIELD), Err(negative));
     let truncated = DecodeError::Truncated { field: FIELD, needed: 0x7fff, remaining: 1 };
@@ -202,7 +214,10 @@ fn impossible_array_counts_are_rejected() {
     assert_eq!(reading(&[0]).nullable_array(true, 1, FIELD, |dec| dec.i8(FIELD)), Ok(None));
     assert_eq!(reading(&[1]).nullable_array(true, 1, FIELD, |dec| dec.i8(FIELD)), Ok(Some(vec![])));
     let error = DecodeError::NegativeLength { field: FIELD, length: -2 };
-    assert_eq!(reading(&[0xff, 0xff, 0xff, 0xfe]).array(false, 1, FIELD, |dec| dec.i8(FIELD)), Err(error));
+    assert_eq!(
+        reading(&[0xff, 0xff, 0xff, 0xfe]).array(false, 1, FIELD, |dec| dec.i8(FIELD)),
+        Err(error)
+    );
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use milena_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use milena_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, ControlledShutdownRequest, MetadataRequest, MetadataResponse,
-    ProduceRequest,
+    ApiVersionsRequest, ApiVersionsResponse, ControlledShutdownRequest, MetadataRequest,
+    MetadataResponse, ProduceRequest,
 };
 use milena_protocol::{
     ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, FrameError, FrameReader, Message,
@@ -24,7 +24,11 @@ fn only_frame(bytes: &[u8]) -> Bytes {
 fn produce_request_does_not_copy_its_records() {
     let records = Bytes::from(vec![42; 5_000]);
     let partition = PartitionProduceData { index: 3, records: Some(records.clone()) };
-    let topic = TopicProduceData { name: "t".into(), partition_data: vec![partition], ..Default::default() };
+    let topic = TopicProduceData {
+        name: "t".into(),
+        partition_data: vec![partition],
+        ..Default::default()
+    };
     let request = ProduceRequest { acks: -1, topic_data: vec![topic], ..Default::default() };
     let frame = encode_request(&request, 9, 77, Some("me")).unwrap();
 
@@ -46,7 +50,8 @@ fn produce_request_does_not_copy_its_records() {
 
 #[test]
 fn requests_have_the_right_header_version() {
-    // Length, API key, version, correlation id. Then nothing, a client id, or a client id and tagged fields.
+    // Length, API key, version, correlation id. Then nothing, a client id, or a client id and
+    // tagged fields.
     let shutdown = ControlledShutdownRequest { broker_id: 5, ..Default::default() };
     let bytes = encode_request(&shutdown, 0, 1, Some("lost")).unwrap().to_bytes();
     assert_eq!(bytes[..], [0, 0, 0, 12, 0, 7, 0, 0, 0, 0, 0, 1, 0, 0, 0, 5]);
@@ -69,7 +74,8 @@ fn responses_have_the_right_header_version() {
         assert_eq!(dec.expect_empty("MetadataResponse"), Ok(()));
     }
     // The header is not flexible, even if the body is.
-    let frame = encode_response(ApiKey::ApiVersions, 3, 9, &ApiVersionsResponse::default()).unwrap();
+    let frame =
+        encode_response(ApiKey::ApiVersions, 3, 9, &ApiVersionsResponse::default()).unwrap();
     assert_eq!(frame.to_bytes()[..], [0, 0, 0, 12, 0, 0, 0, 9, 0, 0, 1, 0, 0, 0, 0, 0]);
 }
 
@@ -83,7 +89,8 @@ fn header_of_an_unknown_version_or_api_can_be_decoded() {
     assert_eq!((head.api_version, head.correlation_id), (99, 31));
     assert_eq!(head.client_id.as_deref(), Some("new"));
 
-    let response = ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..Default::default() };
+    let response =
+        ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..Default::default() };
     let response = encode_response(ApiKey::ApiVersions, 0, head.correlation_id, &response).unwrap();
     assert_eq!(response.to_bytes()[..], [0, 0, 0, 10, 0, 0, 0, 31, 0, 35, 0, 0, 0, 0]);
 
@@ -94,13 +101,18 @@ fn header_of_an_unknown_version_or_api_can_be_decoded() {
     bytes.truncate(7);
     assert!(matches!(
         decode_request_head(&mut Decoder::new(bytes.freeze())),
-        Err(DecodeError::Truncated { field: "RequestHeader.correlation_id", needed: 4, remaining: 3 })
+        Err(DecodeError::Truncated {
+            field: "RequestHeader.correlation_id",
+            needed: 4,
+            remaining: 3
+        })
     ));
 }
 
 #[test]
 fn encode_error_names_the_unsupported_field() {
-    let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+    let request =
+        MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     assert_eq!(
         encode_request(&request, 0, 1, None).unwrap_err(),
         EncodeError::NullNotAllowed { message: "MetadataRequest", field: "topics", version: 0 }
@@ -108,7 +120,10 @@ fn encode_error_names_the_unsupported_field() {
     let request = MetadataRequest { allow_auto_topic_creation: false, ..Default::default() };
     let error = encode_request(&request, 3, 1, None).unwrap_err();
     let field = "allow_auto_topic_creation";
-    assert_eq!(error, EncodeError::UnsupportedField { message: "MetadataRequest", field, version: 3 });
+    assert_eq!(
+        error,
+        EncodeError::UnsupportedField { message: "MetadataRequest", field, version: 3 }
+    );
     assert!(matches!(
         encode_request(&request, 99, 1, None),
         Err(EncodeError::UnsupportedVersion { message: "MetadataRequest", version: 99, .. })
@@ -174,11 +189,15 @@ fn bad_input_33_error_names_the_other_protocol() {
     let garbage_and_hints = [
         (&b"GET / HTTP/1.1\r\n"[..], "HTTP"),
         (&[0x16, 3, 1, 2, 0, 1, 0, 1], "TLS"),
-        (b"SSH-2.0-OpenSSH_9.6\r\n", "does not use the Kafka protocol: its data starts with \"SSH-\""),
+        (
+            b"SSH-2.0-OpenSSH_9.6\r\n",
+            "does not use the Kafka protocol: its data starts with \"SSH-\"",
+        ),
         (b"220 mail.example.com ESMTP\r\n", "starts with \"220 \""),
     ];
     for (garbage, hint) in garbage_and_hints {
-        let error = FrameReader::new(MAX_FRAME).next_frame(&mut BytesMut::from(garbage)).unwrap_err();
+        let error =
+            FrameReader::new(MAX_FRAME).next_frame(&mut BytesMut::from(garbage)).unwrap_err();
         assert!(error.to_string().contains(hint), "{error}");
     }
 }

@@ -1,4 +1,5 @@
-//! Frames, messages and record batches, compared with Kafka's own bytes and with another implementation.
+//! Frames, messages and record batches, compared with Kafka's own bytes and with another
+//! implementation.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 

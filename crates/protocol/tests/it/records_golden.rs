@@ -1,11 +1,11 @@
-//! Batches from the Java client 4.4.0 (see golden_records/README.md). This crate must decode them like Java, and encode the uncompressed
-//! ones to the same bytes.
+//! Batches from the Java client 4.4.0 (see golden_records/README.md). This crate must decode them
+//! like Java, and encode the uncompressed ones to the same bytes.
 
 use bytes::Bytes;
 use milena_protocol::records::{
-    AnyRecordBatch, AnyRecordBatches, BatchBuilder, Compression, ControlType, EndTransactionMarker, Header,
-    NO_SEQUENCE, Record, RecordBatch, RecordBatches, Seal, TimestampType, batch_size_upper_bound,
-    compression, increment_sequence,
+    AnyRecordBatch, AnyRecordBatches, BatchBuilder, Compression, ControlType, EndTransactionMarker,
+    Header, NO_SEQUENCE, Record, RecordBatch, RecordBatches, Seal, TimestampType,
+    batch_size_upper_bound, compression, increment_sequence,
 };
 
 use crate::support::allocated;
@@ -19,7 +19,8 @@ const LIMIT: usize = 1 << 20;
 
 #[test]
 fn batches_of_java_are_decoded_like_in_java() {
-    let found: Vec<String> = golden().iter().flat_map(|(name, batch)| describe_batch(name, batch)).collect();
+    let found: Vec<String> =
+        golden().iter().flat_map(|(name, batch)| describe_batch(name, batch)).collect();
     let expected: Vec<&str> = EXPECTED.lines().collect();
     assert_eq!(found.len(), expected.len());
     for (found, expected) in found.iter().zip(expected) {
@@ -37,11 +38,15 @@ fn messages_of_old_formats_are_decoded_like_in_java() {
             assert_eq!(batch.check_crc(), Ok(()), "{name}");
             let records = batch.records(LIMIT).unwrap().map(Result::unwrap);
             let before = found.len();
-            found.extend(
-                records.map(|record| (record.offset, format!("{name} {}", describe(&record, NO_SEQUENCE)))),
-            );
+            found.extend(records.map(|record| {
+                (record.offset, format!("{name} {}", describe(&record, NO_SEQUENCE)))
+            }));
             assert!(found.len() > before);
-            assert_eq!(found.last().map(|(offset, _)| offset + 1), Some(batch.next_offset()), "{name}");
+            assert_eq!(
+                found.last().map(|(offset, _)| offset + 1),
+                Some(batch.next_offset()),
+                "{name}"
+            );
         }
         assert_eq!(batches.truncated(), None, "{name}");
     }
@@ -65,15 +70,20 @@ fn consumer_94_records_of_each_codec_hold_at_most_twice_their_size() {
     for codec in Compression::ALL {
         for size in [0, 1, 300, 1_000, 20_000, 32 << 10, 64 << 10, 140_000] {
             for period in [1, 400, u32::MAX] {
-                let noise =
-                    |index: u32| ((index % period).wrapping_pow(3).wrapping_mul(0x9E37_79B9) >> 24) as u8;
+                let noise = |index: u32| {
+                    ((index % period).wrapping_pow(3).wrapping_mul(0x9E37_79B9) >> 24) as u8
+                };
                 let value: Vec<u8> = (0..size).map(noise).collect();
                 let mut builder = BatchBuilder::new(Vec::new());
                 builder.append(0, None, Some(&value), &[]);
-                let sealed = builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default());
+                let sealed =
+                    builder.compress(codec, None, Vec::new()).unwrap().seal(Seal::default());
 
                 let batch = AnyRecordBatch::parse(&mut sealed.into()).unwrap();
-                assert_memory_is_proportional(&format!("{codec:?}, {size} bytes, period {period}"), &batch);
+                assert_memory_is_proportional(
+                    &format!("{codec:?}, {size} bytes, period {period}"),
+                    &batch,
+                );
             }
         }
     }
@@ -192,7 +202,10 @@ fn control_batches_are_encoded_and_decoded_like_in_java() {
 
         let ours = marker.to_batch(timestamp, 12, 1, Vec::new());
         let ours = RecordBatch::parse(&mut Bytes::from(ours)).unwrap();
-        assert_eq!([&ours.patch_prefix(offset, 4)[..], &ours.bytes()[16..]].concat(), batch.bytes()[..]);
+        assert_eq!(
+            [&ours.patch_prefix(offset, 4)[..], &ours.bytes()[16..]].concat(),
+            batch.bytes()[..]
+        );
     }
     assert_eq!(find("mixed-none").control_type(), Ok(None));
 }
@@ -200,7 +213,10 @@ fn control_batches_are_encoded_and_decoded_like_in_java() {
 #[test]
 fn sequence_numbers_wrap_like_in_java() {
     let header = *find("transactional-wrapping-sequence").header();
-    assert_eq!((header.base_sequence, header.last_sequence(), header.last_offset()), (i32::MAX - 1, 0, 9));
+    assert_eq!(
+        (header.base_sequence, header.last_sequence(), header.last_offset()),
+        (i32::MAX - 1, 0, 9)
+    );
 }
 
 #[test]
@@ -239,8 +255,11 @@ fn incomplete_last_batch_ends_the_iteration() {
 
 #[test]
 fn compressed_data_has_the_same_header_as_in_java() {
-    // The headers of snappy and lz4 contain the settings of the writer: format, block size, checksums.
-    for (codec, length) in [(Compression::Snappy, 16), (Compression::Lz4, 7), (Compression::Gzip, 4)] {
+    // The headers of snappy and lz4 contain the settings of the writer: format, block size,
+    // checksums.
+    for (codec, length) in
+        [(Compression::Snappy, 16), (Compression::Lz4, 7), (Compression::Gzip, 4)]
+    {
         let java = find(&format!("mixed-{codec}"));
         let mut ours = Vec::new();
         compression::compress(codec, None, b"anything", &mut ours).unwrap();
@@ -309,14 +328,19 @@ fn describe_batch(name: &str, batch: &RecordBatch) -> Vec<String> {
         ..0 => NO_SEQUENCE,
         base => increment_sequence(base, (record.offset - header.base_offset) as i32),
     };
-    records(batch).iter().map(|record| format!("{name} {}", describe(record, sequence(record)))).collect()
+    records(batch)
+        .iter()
+        .map(|record| format!("{name} {}", describe(record, sequence(record))))
+        .collect()
 }
 
 fn describe(record: &Record, sequence: i32) -> String {
     let headers: Vec<String> = record
         .headers
         .iter()
-        .map(|header| format!("{}={}", bytes(Some(header.key.as_bytes())), bytes(header.value.as_deref())))
+        .map(|header| {
+            format!("{}={}", bytes(Some(header.key.as_bytes())), bytes(header.value.as_deref()))
+        })
         .collect();
     let headers = if headers.is_empty() { "-".to_owned() } else { headers.join(",") };
     let (key, value) = (bytes(record.key.as_deref()), bytes(record.value.as_deref()));

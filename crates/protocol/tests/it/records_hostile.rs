@@ -1,12 +1,13 @@
-//! Invalid record batches: incomplete, with flipped bits, random, or with an extreme decompressed size. The code must not panic. It must
-//! not allocate more than the caller's limit, plus a constant size for the tables of the codecs.
+//! Invalid record batches: incomplete, with flipped bits, random, or with an extreme decompressed
+//! size. The code must not panic. It must not allocate more than the caller's limit, plus a
+//! constant size for the tables of the codecs.
 
 use std::sync::OnceLock;
 
 use bytes::Bytes;
 use milena_protocol::records::{
-    AnyRecordBatches, Attributes, BatchBuilder, BatchHeader, Compression, Header, RecordBatch, RecordBatches,
-    RecordsError, Seal, compression, reseal, split,
+    AnyRecordBatches, Attributes, BatchBuilder, BatchHeader, Compression, Header, RecordBatch,
+    RecordBatches, RecordsError, Seal, compression, reseal, split,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -15,7 +16,8 @@ use crate::support::{allocated, peak_during};
 
 const LIMIT: usize = 1 << 20;
 
-/// Memory in addition to the output: tables, a window and one block. A growing `Vec` has the old and the new buffer.
+/// Memory in addition to the output: tables, a window and one block. A growing `Vec` has the old
+/// and the new buffer.
 const OVERHEAD: usize = 4 * LIMIT + (1 << 20);
 
 #[test]
@@ -23,7 +25,8 @@ fn decompression_bombs_stop_at_the_limit() {
     for codec in Compression::ALL {
         for (name, bomb) in bombs(codec) {
             let mut out = Vec::new();
-            let (result, peak) = peak_during(|| compression::decompress(codec, &bomb, LIMIT, &mut out));
+            let (result, peak) =
+                peak_during(|| compression::decompress(codec, &bomb, LIMIT, &mut out));
             assert_eq!(result, Err(RecordsError::InflatesPast { limit: LIMIT }), "{codec}, {name}");
             assert!(peak < OVERHEAD, "{codec}, {name}: {peak} bytes allocated");
             assert!(out.len() <= LIMIT + 1, "{codec}, {name}: {} bytes written", out.len());
@@ -37,7 +40,11 @@ fn decompression_bomb_in_a_batch_returns_the_limit_error() {
         for (name, bomb) in bombs(codec) {
             let batch = batch_of(codec, 1, &bomb);
             let refused = batch.records(LIMIT).map(drop);
-            assert_eq!(refused, Err(RecordsError::InflatesPast { limit: LIMIT }), "{codec}, {name}");
+            assert_eq!(
+                refused,
+                Err(RecordsError::InflatesPast { limit: LIMIT }),
+                "{codec}, {name}"
+            );
         }
     }
 }
@@ -73,13 +80,18 @@ fn data_of_exactly_the_limit_is_decompressed() {
             assert_eq!(out, data, "{codec} {size}");
             if size > 0 {
                 let past = compression::decompress(codec, &compressed, size - 1, &mut Vec::new());
-                assert_eq!(past, Err(RecordsError::InflatesPast { limit: size - 1 }), "{codec} {size}");
+                assert_eq!(
+                    past,
+                    Err(RecordsError::InflatesPast { limit: size - 1 }),
+                    "{codec} {size}"
+                );
             }
         }
     }
 }
 
-/// A thread reuses the context of a codec, even after input that was invalid, incomplete or too large.
+/// A thread reuses the context of a codec, even after input that was invalid, incomplete or too
+/// large.
 #[test]
 fn codec_works_after_invalid_input() {
     let data = sample(Compression::None).into_bytes().repeat(10);
@@ -88,7 +100,8 @@ fn codec_works_after_invalid_input() {
         compression::compress(codec, None, &data, &mut good).unwrap();
         let mut damaged = good.clone();
         damaged[good.len() / 2] ^= 0xff;
-        for (bad, limit) in [(&damaged[..], LIMIT), (&good[..good.len() / 2], LIMIT), (&good, data.len() / 2)]
+        for (bad, limit) in
+            [(&damaged[..], LIMIT), (&good[..good.len() / 2], LIMIT), (&good, data.len() / 2)]
         {
             let _ = compression::decompress(codec, bad, limit, &mut Vec::new());
             let mut out = Vec::new();
@@ -168,11 +181,14 @@ fn incomplete_batches_are_recognized() {
             assert!(batches.next().is_none(), "{codec} {length}");
             assert_eq!(batches.truncated().is_some(), length > 0);
         }
-        // Shorter records with a matching length in the header: the codec or the record decoder must return an error.
+        // Shorter records with a matching length in the header: the codec or the record decoder
+        // must return an error.
         for length in 1..whole.len() - 61 {
             let batch = batch_of(codec, 3, &whole[61..whole.len() - length]);
-            let complete = batch.records(LIMIT).is_ok_and(|mut records| records.all(|record| record.is_ok()));
-            // The checksums of gzip and zstd and the end mark of lz4 come after the content. They must be complete too.
+            let complete =
+                batch.records(LIMIT).is_ok_and(|mut records| records.all(|record| record.is_ok()));
+            // The checksums of gzip and zstd and the end mark of lz4 come after the content. They
+            // must be complete too.
             assert!(!complete, "{codec}: {length} bytes less");
         }
     }
@@ -196,7 +212,8 @@ fn batch_of_another_format_ends_the_iteration() {
 fn error_has_the_unknown_codec() {
     let mut header = *sample(Compression::None).header();
     header.attributes = Attributes(6);
-    let batch = RecordBatch::parse(&mut Bytes::from([&header.to_bytes()[..], &[0; 400]].concat())).unwrap();
+    let batch =
+        RecordBatch::parse(&mut Bytes::from([&header.to_bytes()[..], &[0; 400]].concat())).unwrap();
     assert_eq!(batch.records(LIMIT).map(drop), Err(RecordsError::UnknownCompression(6)));
 }
 
@@ -283,7 +300,8 @@ fn use_all(bytes: &[u8]) {
 
     let mut batches = AnyRecordBatches::new(Bytes::copy_from_slice(bytes));
     for batch in batches.by_ref().flatten() {
-        let _ = (batch.check_crc(), batch.next_offset(), batch.timestamp_type(), batch.is_control());
+        let _ =
+            (batch.check_crc(), batch.next_offset(), batch.timestamp_type(), batch.is_control());
         for record in batch.records(LIMIT).into_iter().flatten().flatten() {
             let _ = format!("{record:?}");
         }
@@ -316,19 +334,29 @@ fn bombs(codec: Compression) -> Vec<(&'static str, Vec<u8>)> {
     });
     let mut bombs = vec![("64 MiB of zeroes", honest.clone())];
     match codec {
-        // Zstd: windows of 16 MiB and 128 MiB, a content size of 64 MiB, and blocks that expand 4 bytes to 128 KiB of zeros.
+        // Zstd: windows of 16 MiB and 128 MiB, a content size of 64 MiB, and blocks that expand 4
+        // bytes to 128 KiB of zeros.
         Compression::Zstd => {
             let blocks = [0x02, 0x00, 0x10, 0x00].repeat(256);
             for (name, header) in [
-                ("32 MiB in 1 KiB, a window of 16 MiB", &[0x28, 0xb5, 0x2f, 0xfd, 0x00, 14 << 3][..]),
+                (
+                    "32 MiB in 1 KiB, a window of 16 MiB",
+                    &[0x28, 0xb5, 0x2f, 0xfd, 0x00, 14 << 3][..],
+                ),
                 ("32 MiB in 1 KiB, a window of 128 MiB", &[0x28, 0xb5, 0x2f, 0xfd, 0x00, 17 << 3]),
-                ("32 MiB in 1 KiB, a content size of 64 MiB", &[0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 4]),
+                (
+                    "32 MiB in 1 KiB, a content size of 64 MiB",
+                    &[0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 4],
+                ),
             ] {
                 bombs.push((name, [header, &blocks].concat()));
             }
         }
         Compression::Snappy => {
-            bombs.push(("a raw block with a size of 1 GiB", vec![0x80, 0x80, 0x80, 0x80, 0x04, 0, 0, 0, 0]));
+            bombs.push((
+                "a raw block with a size of 1 GiB",
+                vec![0x80, 0x80, 0x80, 0x80, 0x04, 0, 0, 0, 0],
+            ));
         }
         Compression::Lz4 => {
             // A block of 4 MiB with one match, whose length grows by 255 for each byte.

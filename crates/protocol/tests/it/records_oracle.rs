@@ -1,10 +1,12 @@
 //! The record encoding compared with the `kafka-protocol` crate, in both directions.
 //!
-//! Limits of that crate: headers are a map, so the records here have unique header keys. It needs the C libraries for lz4 and zstd, so only
-//! the golden batches test these codecs. It supports snappy only in the format of snappy-java.
+//! Limits of that crate: headers are a map, so the records here have unique header keys. It needs
+//! the C libraries for lz4 and zstd, so only the golden batches test these codecs. It supports
+//! snappy only in the format of snappy-java.
 //!
-//! Its feature `gzip` is off, and the tests call `flate2` in the same way. The feature would change the features of `flate2`, so that
-//! `cargo test` after `cargo run` would compile all of Milena's crates again.
+//! Its feature `gzip` is off, and the tests call `flate2` in the same way. The feature would change
+//! the features of `flate2`, so that `cargo test` after `cargo run` would compile all of Milena's
+//! crates again.
 
 use std::io::Write as _;
 
@@ -13,7 +15,9 @@ use flate2::write::{GzDecoder, GzEncoder};
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records as oracle;
-use milena_protocol::records::{BatchBuilder, Compression, Header, Record, RecordBatch, RecordBatches, Seal};
+use milena_protocol::records::{
+    BatchBuilder, Compression, Header, Record, RecordBatch, RecordBatches, Seal,
+};
 use proptest::collection::{btree_map, vec};
 use proptest::option;
 use proptest::prelude::*;
@@ -73,7 +77,8 @@ proptest! {
     }
 }
 
-/// Records with consecutive offsets and sequence numbers, so that `kafka-protocol` encodes them as one batch.
+/// Records with consecutive offsets and sequence numbers, so that `kafka-protocol` encodes them as
+/// one batch.
 fn records() -> impl Strategy<Value = Vec<oracle::Record>> {
     vec(record(), 1..30).prop_map(|mut records| {
         for (i, record) in records.iter_mut().enumerate() {
@@ -87,8 +92,8 @@ fn records() -> impl Strategy<Value = Vec<oracle::Record>> {
 fn record() -> impl Strategy<Value = oracle::Record> {
     let bytes = || option::of(random_bytes(0..300).prop_map(Bytes::from));
     let headers = btree_map("[a-z]{0,8}", bytes(), 0..4);
-    (0..2_000_000_000_000i64, bytes(), bytes(), headers).prop_map(|(timestamp, key, value, headers)| {
-        oracle::Record {
+    (0..2_000_000_000_000i64, bytes(), bytes(), headers).prop_map(
+        |(timestamp, key, value, headers)| oracle::Record {
             transactional: false,
             control: false,
             delete_horizon: false,
@@ -101,9 +106,12 @@ fn record() -> impl Strategy<Value = oracle::Record> {
             timestamp,
             key,
             value,
-            headers: headers.into_iter().map(|(key, value)| (StrBytes::from_string(key), value)).collect(),
-        }
-    })
+            headers: headers
+                .into_iter()
+                .map(|(key, value)| (StrBytes::from_string(key), value))
+                .collect(),
+        },
+    )
 }
 
 fn codec() -> impl Strategy<Value = Compression> {
@@ -123,7 +131,9 @@ fn to_oracle(batch: &RecordBatch, record: Record) -> oracle::Record {
     let headers: IndexMap<StrBytes, Option<Bytes>> = record
         .headers
         .iter()
-        .map(|header| (StrBytes::from_string(header.key.as_str().unwrap().to_owned()), header.value))
+        .map(|header| {
+            (StrBytes::from_string(header.key.as_str().unwrap().to_owned()), header.value)
+        })
         .collect();
     oracle::Record {
         transactional: header.attributes.is_transactional(),

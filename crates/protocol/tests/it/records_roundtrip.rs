@@ -90,7 +90,11 @@ fn field_19_sealed_batch_does_not_change() {
     let written = [plain(5, "first"), plain(3, "second")];
     for codec in Compression::ALL {
         let sealed = batch(&written, codec, seal()).into_bytes();
-        assert_eq!(batch(&written, codec, seal()).bytes(), &sealed, "{codec}: the same batch sealed again");
+        assert_eq!(
+            batch(&written, codec, seal()).bytes(),
+            &sealed,
+            "{codec}: the same batch sealed again"
+        );
 
         let identity = seal();
         let same = reseal(
@@ -103,11 +107,16 @@ fn field_19_sealed_batch_does_not_change() {
         assert_eq!(same.unwrap(), sealed, "{codec}: the same identity changes nothing");
 
         let bumped =
-            RecordBatch::parse(&mut Bytes::from(reseal(&sealed, 77, 4, 0, Vec::new()).unwrap())).unwrap();
+            RecordBatch::parse(&mut Bytes::from(reseal(&sealed, 77, 4, 0, Vec::new()).unwrap()))
+                .unwrap();
         assert_eq!(bumped.check_crc(), Ok(()));
         let header = bumped.header();
         assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence), (77, 4, 0));
-        assert_eq!(bumped.bytes()[61..], sealed[61..], "{codec}: an epoch bump must not change the records");
+        assert_eq!(
+            bumped.bytes()[61..],
+            sealed[61..],
+            "{codec}: an epoch bump must not change the records"
+        );
         // Only the CRC, the producer id, the epoch and the sequence number differ.
         assert_eq!(bumped.bytes()[..17], sealed[..17]);
         assert_eq!(bumped.bytes()[21..43], sealed[21..43]);
@@ -152,7 +161,10 @@ fn buffers_are_reused_without_allocation() {
     assert_eq!((builder.len(), builder.capacity()), (61, 4096));
     assert_eq!(builder.append(7, None, Some(b"value"), &[]), 0);
     assert_eq!(builder.append(9, None, Some(b"value"), &[]), 1);
-    assert_eq!((builder.record_count(), builder.base_timestamp(), builder.max_timestamp()), (2, 7, 9));
+    assert_eq!(
+        (builder.record_count(), builder.base_timestamp(), builder.max_timestamp()),
+        (2, 7, 9)
+    );
     let sealed = builder.seal(Seal::default());
     assert_eq!(sealed.as_ptr(), at);
     let builder = BatchBuilder::new(sealed);
@@ -197,7 +209,8 @@ fn large_values_can_have_several_compressed_blocks() {
         .into_iter()
         .flat_map(|size| [size - 10, size, size + 1])
     {
-        let value: String = (0..size as u64).map(|i| char::from(b'a' + (i * i / 7 % 23) as u8)).collect();
+        let value: String =
+            (0..size as u64).map(|i| char::from(b'a' + (i * i / 7 % 23) as u8)).collect();
         for codec in Compression::ALL {
             let batch = batch(&[plain(1, &value)], codec, seal());
             assert_eq!(read(&batch)[0].value.as_deref(), Some(value.as_bytes()), "{codec} {size}");
@@ -244,7 +257,12 @@ fn headers(record: &Written) -> Vec<Header<'_>> {
 fn builder(written: &[Written]) -> BatchBuilder {
     let mut builder = BatchBuilder::new(Vec::new());
     for record in written {
-        builder.append(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers(record));
+        builder.append(
+            record.timestamp,
+            record.key.as_deref(),
+            record.value.as_deref(),
+            &headers(record),
+        );
     }
     builder
 }

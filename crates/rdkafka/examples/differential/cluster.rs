@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 
 use crate::interpreter::host::{GroupView, INITIAL_RECORDS, PARTITIONS, topic_and_index};
 
-/// What clients get when they look up the end of a partition. They do that in the background, so with the true end it would depend
-/// on timing whether they skip a record that the next step appends.
+/// What clients get when they look up the end of a partition. They do that in the background, so
+/// with the true end it would depend on timing whether they skip a record that the next step
+/// appends.
 const LATEST_OFFSET: i64 = 6;
 
 const SETTINGS: [(&str, &str); 6] = [
@@ -41,8 +42,11 @@ impl ScriptCluster {
             .brokers(1)
             .runtime(tokio::runtime::Handle::current())
             .session_timeout(Duration::from_secs(60));
-        let cluster =
-            SETTINGS.iter().fold(builder, |builder, (name, value)| builder.set(name, value)).start().await?;
+        let cluster = SETTINGS
+            .iter()
+            .fold(builder, |builder, (name, value)| builder.set(name, value))
+            .start()
+            .await?;
         // Otherwise the first search for the coordinator fails, and librdkafka waits a second.
         cluster.create_topic("__consumer_offsets", 1, 1).await?;
         cluster.create_topic("t", 2, 1).await?;
@@ -65,14 +69,16 @@ impl ScriptCluster {
         self.cluster.bootstrap()
     }
 
-    /// Only the oldest matching intercept applies to a request, so these must be installed again after each new fault.
+    /// Only the oldest matching intercept applies to a request, so these must be installed again
+    /// after each new fault.
     fn install_response_hooks(&mut self) -> Result<()> {
         let limit_offsets = InterceptAction::change::<ListOffsetsRequest>(|response| {
             for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
                 partition.offset = partition.offset.min(LATEST_OFFSET);
             }
         });
-        let mut hooks = vec![self.cluster.intercept(Intercept::on(ApiKey::ListOffsets), limit_offsets)?];
+        let mut hooks =
+            vec![self.cluster.intercept(Intercept::on(ApiKey::ListOffsets), limit_offsets)?];
         for client in ["a", "b"] {
             let generations = Arc::clone(&self.generations);
             let note_generation = InterceptAction::change::<JoinGroupRequest>(move |response| {
@@ -81,13 +87,18 @@ impl ScriptCluster {
                 }
             });
             hooks.push(
-                self.cluster
-                    .intercept(Intercept::on(ApiKey::JoinGroup).client_id(client), note_generation)?,
+                self.cluster.intercept(
+                    Intercept::on(ApiKey::JoinGroup).client_id(client),
+                    note_generation,
+                )?,
             );
             let errors = Arc::clone(&self.fetch_errors);
             let replace_records = InterceptAction::change::<FetchRequest>(move |response| {
-                for partition in response.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                    if let Some(records) = partition.records.as_mut().filter(|records| !records.is_empty())
+                for partition in
+                    response.responses.iter_mut().flat_map(|topic| &mut topic.partitions)
+                {
+                    if let Some(records) =
+                        partition.records.as_mut().filter(|records| !records.is_empty())
                         && let Some(error) = errors.lock().get_mut(client).and_then(Vec::pop)
                     {
                         records.clear();
@@ -96,7 +107,8 @@ impl ScriptCluster {
                 }
             });
             hooks.push(
-                self.cluster.intercept(Intercept::on(ApiKey::Fetch).client_id(client), replace_records)?,
+                self.cluster
+                    .intercept(Intercept::on(ApiKey::Fetch).client_id(client), replace_records)?,
             );
         }
         self.response_hooks = hooks;
@@ -117,10 +129,9 @@ impl ScriptCluster {
                 member.partitions.iter().map(|(topic, index)| format!("{topic}{index}")).collect(),
             )
         });
-        let committed = group
-            .offsets
-            .iter()
-            .filter_map(|offset| Some((format!("{}{}", offset.topic, offset.partition), offset.committed?)));
+        let committed = group.offsets.iter().filter_map(|offset| {
+            Some((format!("{}{}", offset.topic, offset.partition), offset.committed?))
+        });
         Ok(GroupView {
             is_rebalancing: !matches!(group.state.as_str(), "Stable" | "Empty" | "Dead"),
             assignments: assignments.collect(),
@@ -151,7 +162,8 @@ impl ScriptCluster {
         times: Option<u64>,
     ) -> Result<()> {
         let key = (0..100).filter_map(ApiKey::from_i16).find(|key| key.name() == api);
-        let requests = Intercept::on(key.with_context(|| format!("unknown API `{api}`"))?).client_id(&client);
+        let requests =
+            Intercept::on(key.with_context(|| format!("unknown API `{api}`"))?).client_id(&client);
         let action = match error {
             "delay" => InterceptAction::delay(Duration::from_millis(200)),
             "disconnect" => InterceptAction::disconnect(),

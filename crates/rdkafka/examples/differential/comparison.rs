@@ -31,7 +31,8 @@ impl fmt::Display for UnlistedDifference {
 pub(crate) fn compare(reference: &Transcript, candidate: &Transcript) -> Comparison {
     let mut comparison = Comparison::default();
     for (step, (expected, actual)) in reference.0.iter().zip(&candidate.0).enumerate() {
-        let subjects: BTreeSet<_> = expected.observations.keys().chain(actual.observations.keys()).collect();
+        let subjects: BTreeSet<_> =
+            expected.observations.keys().chain(actual.observations.keys()).collect();
         for subject in subjects {
             let (theirs, ours) = (expected.value(subject), actual.value(subject));
             // The package must never be stuck, even where librdkafka is.
@@ -45,8 +46,9 @@ pub(crate) fn compare(reference: &Transcript, candidate: &Transcript) -> Compari
                 their_steps: &reference.0[..=step],
                 our_steps: &candidate.0[..=step],
             };
-            if let Some(listed) =
-                LISTED_DIFFERENCES.iter().find(|listed| theirs != ours && (listed.explains)(&mismatch))
+            if let Some(listed) = LISTED_DIFFERENCES
+                .iter()
+                .find(|listed| theirs != ours && (listed.explains)(&mismatch))
             {
                 comparison.listed.insert(listed.name);
                 if listed.changes_state && actual.value("stuck").is_empty() {
@@ -54,7 +56,8 @@ pub(crate) fn compare(reference: &Transcript, candidate: &Transcript) -> Compari
                     return Comparison { unlisted: None, ..comparison };
                 }
             } else if comparison.unlisted.is_none() {
-                let description = format!("`{}`: {subject}: expected `{theirs}`, got `{ours}`", actual.line);
+                let description =
+                    format!("`{}`: {subject}: expected `{theirs}`, got `{ours}`", actual.line);
                 comparison.unlisted =
                     Some(UnlistedDifference { step, subject: subject.clone(), description });
             }

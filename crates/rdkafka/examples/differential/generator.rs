@@ -1,7 +1,8 @@
 //! Writes a random script from a seed.
 //!
-//! Each script uses only some kinds of steps, so that those meet each other often. In the templates, `(x|y)` is a choice, and `P`, `N`
-//! and `O` after a `$` are a partition, an offset within the log, and any offset.
+//! Each script uses only some kinds of steps, so that those meet each other often. In the
+//! templates, `(x|y)` is a choice, and `P`, `N` and `O` after a `$` are a partition, an offset
+//! within the log, and any offset.
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -20,7 +21,9 @@ const CALLS: &[&str] = &[
     "assignment",
     "committed",
     "read-to-eof",
-    "failing-fetch $P (CORRUPT_MESSAGE|UNKNOWN_SERVER_ERROR|NOT_LEADER_OR_FOLLOWER|KAFKA_STORAGE_ERROR|TOPIC_AUTHORIZATION_FAILED) (1|2)",
+    "failing-fetch $P \
+     (CORRUPT_MESSAGE|UNKNOWN_SERVER_ERROR|NOT_LEADER_OR_FOLLOWER|KAFKA_STORAGE_ERROR|TOPIC_AUTHORIZATION_FAILED) \
+     (1|2)",
     "failing-fetch $P OFFSET_OUT_OF_RANGE 1",
     "fail ListOffsets (NOT_LEADER_OR_FOLLOWER|LEADER_NOT_AVAILABLE)",
     "fail OffsetFetch COORDINATOR_LOAD_IN_PROGRESS",
@@ -33,7 +36,8 @@ const COMMITTING: &[&str] = &[
     "commit (sync|async|repeatedly) $P=$N(|/note)",
     "commit (sync|async) t0=$N (t1=$N|u0=$N|t1=$N u0=$N)",
     "poll $P (1|2) commit",
-    "failing-commit (COORDINATOR_LOAD_IN_PROGRESS|OFFSET_METADATA_TOO_LARGE|GROUP_AUTHORIZATION_FAILED) (|$P=$N)",
+    "failing-commit \
+     (COORDINATOR_LOAD_IN_PROGRESS|OFFSET_METADATA_TOO_LARGE|GROUP_AUTHORIZATION_FAILED) (|$P=$N)",
 ];
 const SUBSCRIBING: &[&str] = &[
     "subscribe $T",
@@ -69,8 +73,11 @@ const SECOND_MEMBER: &str =
 const SEND: &str = "send (t0|t1|u0|t:ada|t:grace|t:alan|t:edsger) (1|10|500)";
 
 pub(crate) fn generate(seed: u64) -> Vec<String> {
-    let mut writer =
-        ScriptWriter { random: SmallRng::seed_from_u64(seed), lines: Vec::new(), topics: BOTH_TOPICS };
+    let mut writer = ScriptWriter {
+        random: SmallRng::seed_from_u64(seed),
+        lines: Vec::new(),
+        topics: BOTH_TOPICS,
+    };
     match writer.random.random_range(0..20) {
         0 => writer.write_transactions(),
         1 => writer.write_outage(),
@@ -147,7 +154,11 @@ impl ScriptWriter {
     }
 
     fn write_group_settings(&mut self, has_commit_timer: bool) {
-        self.sometimes(0.6, "set (partition.assignment.strategy (roundrobin|cooperative-sticky|cooperative-sticky)|group.protocol consumer)");
+        self.sometimes(
+            0.6,
+            "set (partition.assignment.strategy \
+            (roundrobin|cooperative-sticky|cooperative-sticky)|group.protocol consumer)",
+        );
         if self.sometimes(0.4, "override rebalance") {
             self.sometimes(0.4, "on revoke defer");
             self.sometimes(0.25, "on assign defer");
@@ -164,12 +175,18 @@ impl ScriptWriter {
 
     fn write_producer(&mut self) {
         let mut steps = vec![SEND, SEND, SEND, "flush", "send u0 3000"];
-        steps.push("reject (MESSAGE_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP|RECORD_LIST_TOO_LARGE|UNKNOWN_SERVER_ERROR) (t0|u0)");
-        // Without idempotence, a retry can change the order of records, so only a single one meets the error.
-        steps.push("fail Produce (NOT_LEADER_OR_FOLLOWER|NOT_ENOUGH_REPLICAS|REQUEST_TIMED_OUT|CORRUPT_MESSAGE|disconnect|lost-response) (1|2); $S; flush");
+        steps.push("reject \
+            (MESSAGE_TOO_LARGE|INVALID_RECORD|INVALID_TIMESTAMP|RECORD_LIST_TOO_LARGE|UNKNOWN_SERVER_ERROR) \
+            (t0|u0)");
+        // Without idempotence, a retry can change the order of records, so only a single one meets
+        // the error.
+        steps.push("fail Produce \
+            (NOT_LEADER_OR_FOLLOWER|NOT_ENOUGH_REPLICAS|REQUEST_TIMED_OUT|CORRUPT_MESSAGE|disconnect|lost-response) \
+            (1|2); $S; flush");
         if self.sometimes(0.5, "set enable.idempotence true") {
             steps.push(
-                "fail Produce (NOT_LEADER_OR_FOLLOWER|NOT_ENOUGH_REPLICAS|disconnect|lost-response) (1|2)",
+                "fail Produce \
+                 (NOT_LEADER_OR_FOLLOWER|NOT_ENOUGH_REPLICAS|disconnect|lost-response) (1|2)",
             );
             steps.push("outage NOT_ENOUGH_REPLICAS; $S; sleep 50; $S");
         } else {
@@ -190,11 +207,16 @@ impl ScriptWriter {
         self.write("p", "logs");
     }
 
-    /// The outage never ends, because on a loaded machine a healthy broker could miss the short timeout too.
+    /// The outage never ends, because on a loaded machine a healthy broker could miss the short
+    /// timeout too.
     fn write_outage(&mut self) {
         self.sometimes(0.5, "set enable.idempotence true");
         self.sometimes(0.5, "set linger.ms (0|200)");
-        let end = if self.sometimes(0.8, "set message.timeout.ms (500|1000)") { "time-out" } else { "purge" };
+        let end = if self.sometimes(0.8, "set message.timeout.ms (500|1000)") {
+            "time-out"
+        } else {
+            "purge"
+        };
         self.write("p", "outage (NOT_ENOUGH_REPLICAS|NOT_LEADER_OR_FOLLOWER|disconnect)");
         for _ in 0..self.random.random_range(2..10) {
             self.write("p", &format!("$S(|; sleep (30|150)|; sleep 300|(|; {end}))"));
@@ -206,14 +228,20 @@ impl ScriptWriter {
         self.write("set", "transactional.id x");
         self.write("p", "(|||begin; |$S; |commit; )init");
         for _ in 0..self.random.random_range(1..4) {
-            self.sometimes(0.3, "p fail (EndTxn|AddPartitionsToTxn) (CONCURRENT_TRANSACTIONS|NOT_COORDINATOR|lost-response) 1");
+            self.sometimes(
+                0.3,
+                "p fail (EndTxn|AddPartitionsToTxn) \
+                (CONCURRENT_TRANSACTIONS|NOT_COORDINATOR|lost-response) 1",
+            );
             self.write("p", "begin(|; $S|; $S; $S; $S)");
             self.sometimes(0.2, "p (begin|init)");
             self.write("p", "(commit|commit|abort)(||||; $S|; commit|; abort)");
         }
-        // This comes last, because librdkafka's next records for that partition would fail with OUT_OF_ORDER_SEQUENCE_NUMBER.
+        // This comes last, because librdkafka's next records for that partition would fail with
+        // OUT_OF_ORDER_SEQUENCE_NUMBER.
         self.write("p", "(flush|begin; reject INVALID_RECORD t0; commit; abort)");
-        // The markers of a transaction are written after its commit has returned, but before the next one can write.
+        // The markers of a transaction are written after its commit has returned, but before the
+        // next one can write.
         self.write("p", "begin; send u0 1; logs");
     }
 
@@ -250,9 +278,11 @@ impl ScriptWriter {
         }
         while let Some(start) = text.rfind('(') {
             let end = start + text[start..].find(')').expect("a closing parenthesis");
-            let choice = self.choose(&text[start + 1..end].split('|').collect::<Vec<_>>()).to_owned();
+            let choice =
+                self.choose(&text[start + 1..end].split('|').collect::<Vec<_>>()).to_owned();
             text.replace_range(start..=end, &choice);
         }
-        self.lines.extend(text.split("; ").map(|step| format!("{prefix} {step}").trim().to_owned()));
+        self.lines
+            .extend(text.split("; ").map(|step| format!("{prefix} {step}").trim().to_owned()));
     }
 }

@@ -1,14 +1,17 @@
-//! The deliberate differences from librdkafka. Each one is listed under "What differs" in docs/from-rdkafka.md.
+//! The deliberate differences from librdkafka. Each one is listed under "What differs" in
+//! docs/from-rdkafka.md.
 //!
-//! A rule accepts only the values that the book describes. In particular, no rule explains a difference in the delivered records,
-//! and the package may only commit a higher offset if the program has named it, or if librdkafka is unable to commit.
+//! A rule accepts only the values that the book describes. In particular, no rule explains a
+//! difference in the delivered records, and the package may only commit a higher offset if the
+//! program has named it, or if librdkafka is unable to commit.
 
 use crate::transcript::ObservedStep;
 
 pub(crate) struct ListedDifference {
     /// A phrase from the book.
     pub(crate) name: &'static str,
-    /// Whether the group's offsets or the logs differ afterwards, so that the rest of the script cannot be compared.
+    /// Whether the group's offsets or the logs differ afterwards, so that the rest of the script
+    /// cannot be compared.
     pub(crate) changes_state: bool,
     pub(crate) explains: fn(&Mismatch<'_>) -> bool,
 }
@@ -40,12 +43,15 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         name: "a further `subscribe` leaves the group and joins it again",
         changes_state: true,
         explains: |mismatch| {
-            let [first, second, ref rest @ ..] = mismatch.ours.split(", ").collect::<Vec<_>>()[..] else {
+            let [first, second, ref rest @ ..] = mismatch.ours.split(", ").collect::<Vec<_>>()[..]
+            else {
                 return false;
             };
             let has_extra_round =
                 first.replace("revoke", "assign") == second && rest.join(", ") == mismatch.theirs;
-            mismatch.is_call("callbacks") && has_extra_round && mismatch.follows_repeated_subscription()
+            mismatch.is_call("callbacks")
+                && has_extra_round
+                && mismatch.follows_repeated_subscription()
         },
     },
     ListedDifference {
@@ -65,18 +71,23 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         name: "A commit of lost partitions fails with `AssignmentLost`",
         changes_state: false,
         explains: |mismatch| {
-            mismatch.is_call("commit") && mismatch.only_replaces("UnknownMemberId", "AssignmentLost")
+            mismatch.is_call("commit")
+                && mismatch.only_replaces("UnknownMemberId", "AssignmentLost")
         },
     },
     ListedDifference {
         name: "A record for a missing topic always fails in its delivery callback",
         changes_state: false,
-        explains: |mismatch| mismatch.only_replaces("UnknownTopic in send", "UnknownTopicOrPartition"),
+        explains: |mismatch| {
+            mismatch.only_replaces("UnknownTopic in send", "UnknownTopicOrPartition")
+        },
     },
     ListedDifference {
         name: "`retries` also limits the retries after a leader change",
         changes_state: true,
-        explains: |mismatch| mismatch.ours == "NotLeaderForPartition" && mismatch.follows("set retries"),
+        explains: |mismatch| {
+            mismatch.ours == "NotLeaderForPartition" && mismatch.follows("set retries")
+        },
     },
     ListedDifference {
         name: "A member cannot read or commit partitions that its group has not assigned to it",
@@ -101,7 +112,8 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         explains: |mismatch| {
             let is_refused = mismatch.theirs.starts_with("UnknownMemberId")
                 || mismatch.theirs.is_empty() && mismatch.group_offsets().is_some();
-            // These commits are asynchronous, so their refusal shows only in the offset that is looked up.
+            // These commits are asynchronous, so their refusal shows only in the offset that is
+            // looked up.
             let finds_own_commit = (mismatch.line().split_once(" commit repeatedly "))
                 .is_some_and(|(_, offset)| mismatch.ours == format!("[{offset}]"));
             (is_refused || finds_own_commit) && mismatch.follows_assignment_after_leaving()
@@ -112,7 +124,8 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         changes_state: true,
         explains: |mismatch| {
             let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
-            let has_gone_back = mismatch.follows_rewind(partition) || mismatch.follows_named_start(partition);
+            let has_gone_back =
+                mismatch.follows_rewind(partition) || mismatch.follows_named_start(partition);
             mismatch.theirs.is_empty() && ours < theirs && has_gone_back
         },
     },
@@ -143,13 +156,13 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         changes_state: false,
         explains: |mismatch| {
             // Without a stored offset, no request is sent that could meet the injected error.
-            let [_, "failing-commit", _] = mismatch.line().split(' ').collect::<Vec<_>>()[..] else {
+            let [_, "failing-commit", _] = mismatch.line().split(' ').collect::<Vec<_>>()[..]
+            else {
                 return false;
             };
-            let mut since_last_record =
-                mismatch.our_steps.iter().rev().take_while(|step| {
-                    !step.observations.keys().any(|subject| subject.contains(" records "))
-                });
+            let mut since_last_record = mismatch.our_steps.iter().rev().take_while(|step| {
+                !step.observations.keys().any(|subject| subject.contains(" records "))
+            });
             mismatch.is_call("commit")
                 && mismatch.ours == "ok"
                 && since_last_record.any(|step| step.line.contains(" seek "))
@@ -160,14 +173,17 @@ pub(crate) const LISTED_DIFFERENCES: &[ListedDifference] = &[
         changes_state: true,
         explains: |mismatch| {
             let Some((partition, theirs, ours)) = mismatch.group_offsets() else { return false };
-            // Without a stored offset, the last auto-commit does not overwrite the commit of a hook.
+            // Without a stored offset, the last auto-commit does not overwrite the commit of a
+            // hook.
             let is_from_hook = mismatch.follows(&format!("commit sync *={}", mismatch.ours));
-            (ours < theirs || mismatch.ours.is_empty() || is_from_hook) && mismatch.follows_rewind(partition)
+            (ours < theirs || mismatch.ours.is_empty() || is_from_hook)
+                && mismatch.follows_rewind(partition)
         },
     },
 ];
 
-/// A subject with different values in one step. A value is empty if the client has not observed the subject.
+/// A subject with different values in one step. A value is empty if the client has not observed the
+/// subject.
 pub(crate) struct Mismatch<'a> {
     pub(crate) subject: &'a str,
     pub(crate) theirs: &'a str,
@@ -198,7 +214,8 @@ impl Mismatch<'_> {
         self.subject.split_once(' ').is_some_and(|(_, call)| call.starts_with(name))
     }
 
-    /// Whether all values are equal, except that we have `replacement` where librdkafka has `original`.
+    /// Whether all values are equal, except that we have `replacement` where librdkafka has
+    /// `original`.
     fn only_replaces(&self, original: &str, replacement: &str) -> bool {
         let (theirs, ours) = (self.theirs.split(", "), self.ours.split(", "));
         theirs.clone().count() == ours.clone().count()
@@ -225,12 +242,15 @@ impl Mismatch<'_> {
     }
 
     fn follows_named_start(&self, partition: &str) -> bool {
-        let names_start = |line: &str| line.contains("assign ") && line.contains(&format!("{partition}="));
-        self.follows("pre-assign start") || self.our_steps.iter().any(|step| names_start(&step.line))
+        let names_start =
+            |line: &str| line.contains("assign ") && line.contains(&format!("{partition}="));
+        self.follows("pre-assign start")
+            || self.our_steps.iter().any(|step| names_start(&step.line))
     }
 
-    /// Whether this step commits a list with foreign partitions, of which the package has committed all others as librdkafka has, and none
-    /// of the foreign ones. The comparison ends at such a step, so this is the only check of its offsets.
+    /// Whether this step commits a list with foreign partitions, of which the package has committed
+    /// all others as librdkafka has, and none of the foreign ones. The comparison ends at such a
+    /// step, so this is the only check of its offsets.
     fn omits_only_foreign_offsets(&self) -> bool {
         let Some(step) = self.our_steps.last() else { return false };
         let foreign = step.value("foreign offsets");
@@ -240,13 +260,15 @@ impl Mismatch<'_> {
             if foreign.contains(word) {
                 step.value(&subject) != offset
             } else {
-                current_offset(self.our_steps, &subject) == current_offset(self.their_steps, &subject)
+                current_offset(self.our_steps, &subject)
+                    == current_offset(self.their_steps, &subject)
             }
         };
         !foreign.is_empty() && step.line.split(' ').all(is_as_listed)
     }
 
-    /// If the subject is a committed offset, returns its partition with librdkafka's current offset and ours.
+    /// If the subject is a committed offset, returns its partition with librdkafka's current offset
+    /// and ours.
     fn group_offsets(&self) -> Option<(&str, Option<i64>, Option<i64>)> {
         let partition = self.subject.strip_prefix("group offset ")?;
         Some((

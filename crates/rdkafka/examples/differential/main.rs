@@ -1,6 +1,8 @@
-//! The differential test: runs random scripts with librdkafka and with this package, and compares what a program can observe.
+//! The differential test: runs random scripts with librdkafka and with this package, and compares
+//! what a program can observe.
 //!
-//! docs/dev/differential.md explains the scripts and the commands. Start reading at [`ClientPair::judge`].
+//! docs/dev/differential.md explains the scripts and the commands. Start reading at
+//! [`ClientPair::judge`].
 
 #![allow(clippy::print_stdout, reason = "a command")]
 
@@ -35,7 +37,8 @@ struct Arguments {
     /// The number of scripts that run at the same time
     #[arg(long, global = true, default_value = "24")]
     jobs: std::num::NonZeroUsize,
-    /// How often librdkafka repeats a script that differs, to show whether its own result depends on timing
+    /// How often librdkafka repeats a script that differs, to show whether its own result depends
+    /// on timing
     #[arg(long, global = true, default_value_t = 5)]
     repeats: usize,
     /// Compare librdkafka with itself
@@ -48,7 +51,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum DifferentialAction {
-    /// Run the scripts of some seeds, and write both transcripts of those that differ to target/differential
+    /// Run the scripts of some seeds, and write both transcripts of those that differ to
+    /// target/differential
     Seeds {
         first: u64,
         count: u64,
@@ -75,7 +79,9 @@ fn main() -> Result<()> {
             let is_selected = |seed: &u64| generator::generate(*seed).join("\n").contains(&with);
             pair.run_seeds(&Vec::from_iter((first..first + count).filter(is_selected)))
         }
-        DifferentialAction::Shrink { file } => pair.shrink(Transcript::parse(&read_file(&file)?)?.script()),
+        DifferentialAction::Shrink { file } => {
+            pair.shrink(Transcript::parse(&read_file(&file)?)?.script())
+        }
         DifferentialAction::Record { files } => {
             in_parallel(&files, pair.jobs, |file| pair.record(file)).map(drop)
         }
@@ -101,8 +107,9 @@ struct ScriptVerdict {
 impl ClientPair {
     /// Checks that the candidate does something that librdkafka can do.
     ///
-    /// Where librdkafka has a race, each of its outcomes is acceptable, so it gets several runs. The candidate gets only one: a rare
-    /// outcome of the package that librdkafka never has is exactly what this test looks for.
+    /// Where librdkafka has a race, each of its outcomes is acceptable, so it gets several runs.
+    /// The candidate gets only one: a rare outcome of the package that librdkafka never has is
+    /// exactly what this test looks for.
     fn judge(&self, script: &[String]) -> Result<ScriptVerdict> {
         let (expected, actual) = (self.reference.run(script)?, self.candidate.run(script)?);
         let comparison = compare(&expected, &actual);
@@ -123,7 +130,8 @@ impl ClientPair {
         let folder = Path::new("target/differential");
         fs::create_dir_all(folder)?;
         let verdicts = in_parallel(seeds, self.jobs, |seed| {
-            let verdict = self.judge(&generator::generate(*seed)).with_context(|| format!("seed {seed}"))?;
+            let verdict =
+                self.judge(&generator::generate(*seed)).with_context(|| format!("seed {seed}"))?;
             if let Some(difference) = &verdict.comparison.unlisted {
                 let remark = if verdict.depends_on_timing { " (librdkafka varies)" } else { "" };
                 println!("seed {seed}{remark}: {difference}");
@@ -151,21 +159,32 @@ impl ClientPair {
             println!("{count:>6} scripts with the listed difference \"{name}\"");
         }
         let failed = total(|verdict| verdict.comparison.unlisted.is_some().into());
-        ensure!(failed == 0, "{failed} scripts have an unlisted difference: see {}", folder.display());
+        ensure!(
+            failed == 0,
+            "{failed} scripts have an unlisted difference: see {}",
+            folder.display()
+        );
         Ok(())
     }
 
     fn shrink(&self, mut script: Vec<String>) -> Result<()> {
-        let difference =
-            self.judge(&script)?.comparison.unlisted.context("the script shows no unlisted difference")?;
+        let difference = self
+            .judge(&script)?
+            .comparison
+            .unlisted
+            .context("the script shows no unlisted difference")?;
         script.truncate(difference.step + 1);
         let differs_without = |script: &[String], index: usize| {
             let verdict = self.judge(&[&script[..index], &script[index + 1..]].concat())?;
             Ok(!verdict.depends_on_timing
-                && verdict.comparison.unlisted.is_some_and(|other| other.subject == difference.subject))
+                && verdict
+                    .comparison
+                    .unlisted
+                    .is_some_and(|other| other.subject == difference.subject))
         };
         loop {
-            // Scripts mostly wait, so all lines are tried at once. Two lines may each be needless only while the other one is there.
+            // Scripts mostly wait, so all lines are tried at once. Two lines may each be needless
+            // only while the other one is there.
             let is_needless = in_parallel(&Vec::from_iter(0..script.len()), self.jobs, |index| {
                 differs_without(&script, *index)
             })?;
@@ -192,9 +211,14 @@ impl ClientPair {
         let transcript = self.reference.run(&script)?;
         for _ in 0..self.repeats {
             let other = self.reference.run(&script)?;
-            ensure!(other == transcript, "{} depends on timing:\n{transcript}\n{other}", file.display());
+            ensure!(
+                other == transcript,
+                "{} depends on timing:\n{transcript}\n{other}",
+                file.display()
+            );
         }
-        let comments: String = text.split_inclusive('\n').filter(|line| line.starts_with('#')).collect();
+        let comments: String =
+            text.split_inclusive('\n').filter(|line| line.starts_with('#')).collect();
         Ok(fs::write(file, format!("{comments}{transcript}"))?)
     }
 }

@@ -22,13 +22,15 @@ pub(crate) enum ScriptRunner {
     Librdkafka(PathBuf),
 }
 
-/// A call of the interpreter with the channel for its reply, or None when the script has ended without a crash.
+/// A call of the interpreter with the channel for its reply, or None when the script has ended
+/// without a crash.
 type InterpreterMessage = Option<(HostCall, mpsc::Sender<String>)>;
 
 impl ScriptRunner {
     pub(crate) fn build_librdkafka() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let (manifest, target) = ("interop/clients/rdkafka/Cargo.toml", "target/rdkafka-interpreter");
+        let (manifest, target) =
+            ("interop/clients/rdkafka/Cargo.toml", "target/rdkafka-interpreter");
         let status = Command::new(env!("CARGO"))
             .args(["build", "--locked", "--manifest-path", manifest, "--target-dir", target])
             .current_dir(&root)
@@ -47,7 +49,11 @@ impl ScriptRunner {
         let Self::Librdkafka(program) = self else {
             let (lines, bootstrap, calls) = (script.to_vec(), cluster.bootstrap(), sender.clone());
             thread::spawn(move || {
-                interpreter::run(&lines, &bootstrap, &Host::new(move |call| exchange(&calls, call)));
+                interpreter::run(
+                    &lines,
+                    &bootstrap,
+                    &Host::new(move |call| exchange(&calls, call)),
+                );
                 _ = sender.blocking_send(None);
             });
             return runtime.block_on(serve(script, &mut cluster, messages));
@@ -81,7 +87,8 @@ fn exchange(calls: &Sender<InterpreterMessage>, call: HostCall) -> Option<String
     reply.recv().ok()
 }
 
-/// Answers the calls of an interpreter until its script ends. A crash and a call that never returns are observations too.
+/// Answers the calls of an interpreter until its script ends. A crash and a call that never returns
+/// are observations too.
 async fn serve(
     script: &[String],
     cluster: &mut ScriptCluster,
@@ -90,23 +97,30 @@ async fn serve(
     let mut steps: Vec<_> = script.iter().map(|line| ObservedStep::new(line)).collect();
     let mut started_count = 0;
     let failure = loop {
-        let (call, replies) = match tokio::time::timeout(STUCK_TIMEOUT * 3 / 2, messages.recv()).await {
-            Ok(Some(Some(call))) => call,
-            Ok(Some(None)) => return Ok(Transcript(steps)),
-            Ok(None) => break "the interpreter has crashed",
-            Err(_) => break "a call does not return",
-        };
+        let (call, replies) =
+            match tokio::time::timeout(STUCK_TIMEOUT * 3 / 2, messages.recv()).await {
+                Ok(Some(Some(call))) => call,
+                Ok(Some(None)) => return Ok(Transcript(steps)),
+                Ok(None) => break "the interpreter has crashed",
+                Err(_) => break "a call does not return",
+            };
         let mut reply = String::new();
         match call {
             HostCall::NextStep => started_count += 1,
-            HostCall::Observe { subject, value } => steps[started_count - 1].observe(&subject, &value),
+            HostCall::Observe { subject, value } => {
+                steps[started_count - 1].observe(&subject, &value)
+            }
             HostCall::Append { partition, count } => cluster.append(&partition, count).await?,
-            HostCall::DescribeGroup => reply = serde_json::to_string(&cluster.describe_group().await?)?,
+            HostCall::DescribeGroup => {
+                reply = serde_json::to_string(&cluster.describe_group().await?)?
+            }
             HostCall::ReadLogs => reply = serde_json::to_string(&cluster.read_logs().await?)?,
             HostCall::FailRequests { client, api, error, times } => {
                 cluster.fail_requests(client, api, &error, times)?;
             }
-            HostCall::FailFetches { client, error, times } => cluster.fail_fetches(client, &error, times)?,
+            HostCall::FailFetches { client, error, times } => {
+                cluster.fail_fetches(client, &error, times)?
+            }
             HostCall::Heal { client, api } => cluster.heal(client, api),
             HostCall::Expire { client } => cluster.expire(&client).await?,
         }

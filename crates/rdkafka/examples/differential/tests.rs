@@ -1,4 +1,5 @@
-//! Replays the scripts in `scripts/`, whose observations `record` has taken from librdkafka. These tests need no librdkafka.
+//! Replays the scripts in `scripts/`, whose observations `record` has taken from librdkafka. These
+//! tests need no librdkafka.
 
 use std::path::Path;
 
@@ -8,7 +9,8 @@ use crate::runner::ScriptRunner;
 use crate::transcript::Transcript;
 use crate::{in_parallel, read_file};
 
-/// A script names the listed differences that it shows, in comments of the form `# Listed: NAME`. No other one may occur.
+/// A script names the listed differences that it shows, in comments of the form `# Listed: NAME`.
+/// No other one may occur.
 #[test]
 fn rdkafka_80_recorded_scripts_have_the_results_of_librdkafka() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/differential/scripts");
@@ -56,15 +58,21 @@ fn listed_differences_do_not_hide_other_ones() {
     ] {
         let [expected, actual] = [theirs, ours]
             .map(|line| Transcript::parse(&format!("a seek t0 2\na close\n    {line}")).unwrap());
-        assert_eq!(compare(&expected, &actual).unlisted.is_none(), is_accepted, "{theirs} and {ours}");
+        assert_eq!(
+            compare(&expected, &actual).unlisted.is_none(),
+            is_accepted,
+            "{theirs} and {ours}"
+        );
     }
 }
 
 #[test]
 fn foreign_partition_does_not_excuse_the_rest_of_its_list() {
     let transcript = |result: &str, committed: &[&str]| {
-        let offsets: String = committed.iter().map(|offset| format!("\n group offset {offset}")).collect();
-        let step = "a commit sync t0=3 u0=5\n foreign offsets: u0=5\n a commit with foreign offsets:";
+        let offsets: String =
+            committed.iter().map(|offset| format!("\n group offset {offset}")).collect();
+        let step =
+            "a commit sync t0=3 u0=5\n foreign offsets: u0=5\n a commit with foreign offsets:";
         Transcript::parse(&format!("{step} {result}{offsets}")).unwrap()
     };
     let expected = transcript("ok", &["t0: 3", "u0: 5"]);

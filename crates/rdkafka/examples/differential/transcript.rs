@@ -39,8 +39,10 @@ impl Transcript {
         let mut steps: Vec<ObservedStep> = Vec::new();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             if line.starts_with(' ') {
-                let (subject, value) =
-                    line.trim().split_once(": ").with_context(|| format!("no value in `{line}`"))?;
+                let (subject, value) = line
+                    .trim()
+                    .split_once(": ")
+                    .with_context(|| format!("no value in `{line}`"))?;
                 steps
                     .last_mut()
                     .context("an observation stands before the first step")?

@@ -1,4 +1,5 @@
-//! The error codes of rdkafka-sys. They are the same types as in the `rdkafka` packages next to this one.
+//! The error codes of rdkafka-sys. They are the same types as in the `rdkafka` packages next to
+//! this one.
 
 pub use milena_rdkafka::bindings::*;
 pub use milena_rdkafka::helpers::*;

@@ -26,12 +26,14 @@ pub enum OwnedResourceSpecifier {
 impl ResourceSpecifier<'_> {
     pub(super) fn convert(self) -> (OwnedResourceSpecifier, milena::admin::ConfigResource) {
         match self {
-            Self::Topic(name) => {
-                (OwnedResourceSpecifier::Topic(name.into()), milena::admin::ConfigResource::topic(name))
-            }
-            Self::Group(id) => {
-                (OwnedResourceSpecifier::Group(id.into()), milena::admin::ConfigResource::Group(id.into()))
-            }
+            Self::Topic(name) => (
+                OwnedResourceSpecifier::Topic(name.into()),
+                milena::admin::ConfigResource::topic(name),
+            ),
+            Self::Group(id) => (
+                OwnedResourceSpecifier::Group(id.into()),
+                milena::admin::ConfigResource::Group(id.into()),
+            ),
             Self::Broker(id) => {
                 (OwnedResourceSpecifier::Broker(id), milena::admin::ConfigResource::Broker(id))
             }
@@ -131,6 +133,10 @@ impl<'a> AlterConfig<'a> {
             .iter()
             .map(|(&name, &value)| AlterableConfig { name: name.into(), value: Some(value.into()) })
             .collect();
-        (self.specifier.convert().0, target, AlterConfigsResource { resource_type, resource_name, configs })
+        (
+            self.specifier.convert().0,
+            target,
+            AlterConfigsResource { resource_type, resource_name, configs },
+        )
     }
 }

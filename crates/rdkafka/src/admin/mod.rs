@@ -9,7 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use configs::{
-    AlterConfig, ConfigEntry, ConfigResource, ConfigSource, OwnedResourceSpecifier, ResourceSpecifier,
+    AlterConfig, ConfigEntry, ConfigResource, ConfigSource, OwnedResourceSpecifier,
+    ResourceSpecifier,
 };
 use milena::Admin;
 use milena::admin::{AdminRequest, PerItem};
@@ -34,7 +35,8 @@ pub type GroupResult = TopicResult;
 pub type ConfigResourceResult = Result<ConfigResource, RDKafkaErrorCode>;
 
 /// A resource, with its error if it has failed.
-pub type AlterConfigsResult = Result<OwnedResourceSpecifier, (OwnedResourceSpecifier, RDKafkaErrorCode)>;
+pub type AlterConfigsResult =
+    Result<OwnedResourceSpecifier, (OwnedResourceSpecifier, RDKafkaErrorCode)>;
 
 /// The options of a call.
 #[derive(Default)]
@@ -81,8 +83,12 @@ impl FromClientConfig for AdminClient<DefaultClientContext> {
 
 impl<C: ClientContext> FromClientConfigAndContext<C> for AdminClient<C> {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client =
-            Client::new(config, config.create_native_config()?, RDKafkaType::RD_KAFKA_PRODUCER, context)?;
+        let client = Client::new(
+            config,
+            config.create_native_config()?,
+            RDKafkaType::RD_KAFKA_PRODUCER,
+            context,
+        )?;
         client.native.admin().map_err(KafkaError::creation)?;
         Ok(Self(Arc::new(client)))
     }
@@ -108,10 +114,11 @@ impl AdminTask {
         &self,
         request: AdminRequest<PerItem<K, T>, O>,
     ) -> milena::Result<Vec<(K, Result<T, RDKafkaErrorCode>)>> {
-        let items = request.timeout(self.timeout).await?.into_iter().map(|(key, result)| match result {
-            Err(error) if error.code().is_none() => Err(error),
-            result => Ok((key, result.map_err(|error| self.events.explain(error)))),
-        });
+        let items =
+            request.timeout(self.timeout).await?.into_iter().map(|(key, result)| match result {
+                Err(error) if error.code().is_none() => Err(error),
+                result => Ok((key, result.map_err(|error| self.events.explain(error)))),
+            });
         items.collect()
     }
 
@@ -123,7 +130,9 @@ impl AdminTask {
     }
 }
 
-fn by_key<K, T>((key, result): (K, Result<T, RDKafkaErrorCode>)) -> Result<K, (K, RDKafkaErrorCode)> {
+fn by_key<K, T>(
+    (key, result): (K, Result<T, RDKafkaErrorCode>),
+) -> Result<K, (K, RDKafkaErrorCode)> {
     match result {
         Ok(_) => Ok(key),
         Err(code) => Err((key, code)),
@@ -142,17 +151,21 @@ impl<C: ClientContext> AdminClient<C> {
         topics: I,
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<Vec<TopicResult>>> + use<C, I> {
-        self.run(topics.into_iter().map(NewTopic::convert).collect(), options, |task, topics: Vec<_>| {
-            Box::pin(async move {
-                let request = task.admin.create_topics(topics);
-                task.names(if task.validate_only {
-                    request.validate_only(true)
-                } else {
-                    request.wait_for_leaders()
+        self.run(
+            topics.into_iter().map(NewTopic::convert).collect(),
+            options,
+            |task, topics: Vec<_>| {
+                Box::pin(async move {
+                    let request = task.admin.create_topics(topics);
+                    task.names(if task.validate_only {
+                        request.validate_only(true)
+                    } else {
+                        request.wait_for_leaders()
+                    })
+                    .await
                 })
-                .await
-            })
-        })
+            },
+        )
     }
 
     /// Deletes topics.
@@ -188,13 +201,17 @@ impl<C: ClientContext> AdminClient<C> {
             options,
             |task, topics: Vec<_>| {
                 Box::pin(async move {
-                    task.names(task.admin.create_partitions(topics).validate_only(task.validate_only)).await
+                    task.names(
+                        task.admin.create_partitions(topics).validate_only(task.validate_only),
+                    )
+                    .await
                 })
             },
         )
     }
 
-    /// Deletes the records before these offsets. Returns the new first offset or the error of each partition.
+    /// Deletes the records before these offsets. Returns the new first offset or the error of each
+    /// partition.
     pub fn delete_records(
         &self,
         offsets: &TopicPartitionList,
@@ -207,16 +224,20 @@ impl<C: ClientContext> AdminClient<C> {
                         .map(|name| name.topic.to_string())
                         .collect::<std::collections::BTreeSet<_>>(),
                 );
-                let metadata = lookups::metadata(&task.admin, Some(topics)).timeout(task.timeout).await?;
+                let metadata =
+                    lookups::metadata(&task.admin, Some(topics)).timeout(task.timeout).await?;
                 let existing: Vec<_> = list
                     .offsets()
                     .filter(|(name, _)| !lookups::lacks_partition(&metadata, name))
                     .filter_map(|(name, offset)| Some((name.clone(), offset.to_raw()?)))
                     .collect();
-                let results = BTreeMap::from_iter(task.items(task.admin.delete_records(existing)).await?);
+                let results =
+                    BTreeMap::from_iter(task.items(task.admin.delete_records(existing)).await?);
                 list.update(|name, value| {
-                    let result =
-                        results.get(name).copied().unwrap_or(Err(RDKafkaErrorCode::UnknownPartition));
+                    let result = results
+                        .get(name)
+                        .copied()
+                        .unwrap_or(Err(RDKafkaErrorCode::UnknownPartition));
                     (value.offset, value.error) = (Offset::or_invalid(result.ok()), result.err());
                 });
                 Ok(list)
@@ -230,11 +251,15 @@ impl<C: ClientContext> AdminClient<C> {
         resources: I,
         options: &AdminOptions,
     ) -> impl Future<Output = KafkaResult<Vec<ConfigResourceResult>>> + use<C, I> {
-        let resources: (Vec<_>, Vec<_>) = resources.into_iter().map(|resource| resource.convert()).unzip();
+        let resources: (Vec<_>, Vec<_>) =
+            resources.into_iter().map(|resource| resource.convert()).unzip();
         self.run(Ok(resources), options, |task, (specifiers, resources)| {
             Box::pin(async move {
-                let results =
-                    task.items(task.admin.describe_configs(resources)).await?.into_iter().zip(specifiers);
+                let results = task
+                    .items(task.admin.describe_configs(resources))
+                    .await?
+                    .into_iter()
+                    .zip(specifiers);
                 Ok(results
                     .map(|((_, entries), specifier)| {
                         Ok(ConfigResource {
@@ -264,9 +289,12 @@ impl<C: ClientContext> AdminClient<C> {
                             resources: vec![resource],
                             validate_only: task.validate_only,
                         });
-                        let response = task.admin.send_request(target, request).timeout(task.timeout).await?;
-                        let refusal =
-                            response.responses.into_iter().find(|result| !result.error_code.is_ok());
+                        let response =
+                            task.admin.send_request(target, request).timeout(task.timeout).await?;
+                        let refusal = response
+                            .responses
+                            .into_iter()
+                            .find(|result| !result.error_code.is_ok());
                         let error = refusal.map(|refusal| {
                             RDKafkaError::new(
                                 RDKafkaRespErr::of(refusal.error_code.0).into(),
@@ -293,8 +321,9 @@ impl<C: ClientContext> AdminClient<C> {
     ) -> impl Future<Output = KafkaResult<T>> + use<A, C, T> {
         let (client, native) = (Arc::clone(&self.0), &self.0.native);
         let started = argument.and_then(|argument| {
-            let timeout =
-                options.timeout.map_or(native.config.millis("socket.timeout.ms"), Timeout::duration);
+            let timeout = options
+                .timeout
+                .map_or(native.config.millis("socket.timeout.ms"), Timeout::duration);
             let mut task = AdminTask {
                 admin: native.admin().map_err(KafkaError::creation)?,
                 events: Arc::clone(&native.events),
@@ -312,11 +341,13 @@ impl<C: ClientContext> AdminClient<C> {
         async move {
             let result = client.native.tokens.respond_during(&**client.context(), started?).await;
             client.handle_events(Default::default).for_each(drop);
-            result.map_err(|_| KafkaError::Canceled)?.map_err(|error| match client.explain(error.into()) {
-                RDKafkaErrorCode::BrokerTransportFailure => {
-                    KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)
+            result.map_err(|_| KafkaError::Canceled)?.map_err(|error| {
+                match client.explain(error.into()) {
+                    RDKafkaErrorCode::BrokerTransportFailure => {
+                        KafkaError::AdminOp(RDKafkaErrorCode::OperationTimedOut)
+                    }
+                    code => KafkaError::AdminOp(code),
                 }
-                code => KafkaError::AdminOp(code),
             })
         }
     }

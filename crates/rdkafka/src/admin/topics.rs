@@ -47,9 +47,9 @@ impl<'a> NewTopic<'a> {
         let Self { name, num_partitions: count, .. } = *self;
         let topic = milena::admin::NewTopic::new(name).configs(self.config.iter().copied());
         match self.replication {
-            TopicReplication::Fixed(factor) => {
-                Ok(topic.partitions(count).replication_factor(factor.try_into().unwrap_or(i16::MAX)))
-            }
+            TopicReplication::Fixed(factor) => Ok(topic
+                .partitions(count)
+                .replication_factor(factor.try_into().unwrap_or(i16::MAX))),
             TopicReplication::Variable(brokers) if usize::try_from(count) == Ok(brokers.len()) => {
                 Ok(topic.assignments(to_lists(brokers)))
             }
@@ -85,10 +85,13 @@ impl<'a> NewPartitions<'a> {
 
     pub(super) fn convert(&self) -> KafkaResult<milena::admin::NewPartitions> {
         let Self { topic_name: name, new_partition_count: total, assignment } = *self;
-        let partitions = milena::admin::NewPartitions::new(name, total.try_into().unwrap_or(i32::MAX));
+        let partitions =
+            milena::admin::NewPartitions::new(name, total.try_into().unwrap_or(i32::MAX));
         match assignment {
             None => Ok(partitions),
-            Some(brokers) if brokers.len() <= total => Ok(partitions.assignments(to_lists(brokers))),
+            Some(brokers) if brokers.len() <= total => {
+                Ok(partitions.assignments(to_lists(brokers)))
+            }
             Some(brokers) => Err(KafkaError::AdminOpCreation(format!(
                 "partition assignment for topic '{name}' assigns {} partition(s), \
                  which is more than the requested total number of partitions ({total})",

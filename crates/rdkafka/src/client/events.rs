@@ -85,11 +85,18 @@ impl EventQueue {
             let (changed, view) = (metadata.listen(), metadata.view_full());
             let failures = &view.connection_failures;
             reported.retain(|address| failures.contains_key(address));
-            for (_, reason) in failures.iter().filter(|(address, _)| reported.insert(Arc::clone(address))) {
-                self.push(ClientEvent::BrokerFailure(RDKafkaError::new(BrokerTransportFailure, &**reason)));
+            for (_, reason) in
+                failures.iter().filter(|(address, _)| reported.insert(Arc::clone(address)))
+            {
+                self.push(ClientEvent::BrokerFailure(RDKafkaError::new(
+                    BrokerTransportFailure,
+                    &**reason,
+                )));
             }
-            // Like librdkafka, report a refused login at once, because the program may respond with new credentials.
-            let outage = match metadata.authentication_failure().or_else(|| metadata.login_outage()) {
+            // Like librdkafka, report a refused login at once, because the program may respond with
+            // new credentials.
+            let outage = match metadata.authentication_failure().or_else(|| metadata.login_outage())
+            {
                 Some(failure) => Some(RDKafkaError::new(Authentication, failure.to_string())),
                 None => (failures.len() >= view.cluster.nodes().len().max(1)).then(|| {
                     RDKafkaError::new(
@@ -98,7 +105,8 @@ impl EventQueue {
                     )
                 }),
             };
-            let before = std::mem::replace(&mut last_outage, outage.as_ref().map(RDKafkaError::code));
+            let before =
+                std::mem::replace(&mut last_outage, outage.as_ref().map(RDKafkaError::code));
             if let Some(outage) = outage.filter(|_| before != last_outage) {
                 self.push(ClientEvent::Failure(outage));
             }

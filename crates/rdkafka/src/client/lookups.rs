@@ -17,7 +17,11 @@ use crate::util::Timeout;
 
 impl<C: ClientContext> Client<C> {
     /// Returns the brokers, and one topic or all topics.
-    pub fn fetch_metadata<T: Into<Timeout>>(&self, topic: Option<&str>, timeout: T) -> KafkaResult<Metadata> {
+    pub fn fetch_metadata<T: Into<Timeout>>(
+        &self,
+        topic: Option<&str>,
+        timeout: T,
+    ) -> KafkaResult<Metadata> {
         let topics = topic.map(|topic| vec![topic.to_owned()]);
         let response = self.look_up(timeout.into(), async |admin, timeout| {
             Ok(metadata(admin, topics).timeout(timeout).await?)
@@ -55,7 +59,8 @@ impl<C: ClientContext> Client<C> {
                     .await?
                     .one()
             };
-            let (low, high) = tokio::try_join!(offset(OffsetSpec::Earliest), offset(OffsetSpec::Latest))?;
+            let (low, high) =
+                tokio::try_join!(offset(OffsetSpec::Earliest), offset(OffsetSpec::Latest))?;
             Ok((low.unwrap_or(-1), high.unwrap_or(-1)))
         });
         found.map_err(KafkaError::MetadataFetch)
@@ -84,8 +89,10 @@ impl<C: ClientContext> Client<C> {
                     .map(|listed| listed.group_id)
                     .filter(|id| group.is_none_or(|group| group == id))
                     .collect();
-                let request = Versioned::new(DescribeGroupsRequest { groups, ..Default::default() });
-                let response = admin.send_request(Target::Node(broker), request).timeout(timeout).await?;
+                let request =
+                    Versioned::new(DescribeGroupsRequest { groups, ..Default::default() });
+                let response =
+                    admin.send_request(Target::Node(broker), request).timeout(timeout).await?;
                 described.extend(response.groups.into_iter().map(GroupInfo::new));
             }
             Ok(GroupList(described))
@@ -119,17 +126,24 @@ impl<C: ClientContext> Client<C> {
 }
 
 /// Requests the metadata of these topics, or of all.
-pub(crate) fn metadata(admin: &Admin, topics: Option<Vec<String>>) -> AdminRequest<MetadataResponse> {
+pub(crate) fn metadata(
+    admin: &Admin,
+    topics: Option<Vec<String>>,
+) -> AdminRequest<MetadataResponse> {
     admin.send_request(Target::Any, metadata_request(topics))
 }
 
 /// Whether a partition does not exist. Milena would wait for it, but librdkafka fails at once.
 pub(crate) fn lacks_partition(response: &MetadataResponse, partition: &TopicPartition) -> bool {
-    response.topics.iter().filter(|topic| topic.name.as_deref() == Some(&partition.topic)).any(|topic| {
-        let is_known =
-            topic.error_code.is_ok() || topic.error_code == milena::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-        is_known && !usize::try_from(partition.partition).is_ok_and(|index| index < topic.partitions.len())
-    })
+    response.topics.iter().filter(|topic| topic.name.as_deref() == Some(&partition.topic)).any(
+        |topic| {
+            let is_known = topic.error_code.is_ok()
+                || topic.error_code == milena::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+            is_known
+                && !usize::try_from(partition.partition)
+                    .is_ok_and(|index| index < topic.partitions.len())
+        },
+    )
 }
 
 /// Adds why each broker cannot be reached.

@@ -94,13 +94,18 @@ impl NativeClient {
 
     /// Counts the traffic for the statistics, and logs the part that the property `debug` selects.
     fn observe_traffic(&self, client: &ClientHandle) {
-        let totals = (self.config.number("statistics.interval.ms") > 0).then(|| Arc::clone(&self.traffic));
-        let [debug, client_id] = ["debug", "client.id"].map(|name| self.config.text(name).to_owned());
+        let totals =
+            (self.config.number("statistics.interval.ms") > 0).then(|| Arc::clone(&self.traffic));
+        let [debug, client_id] =
+            ["debug", "client.id"].map(|name| self.config.text(name).to_owned());
         client.metrics().set_observer(Box::new(move |node, traffic| {
             if let Some(totals) = &totals {
                 totals.lock().record(node, traffic);
             }
-            if debug.split_terminator(',').any(|word| debug_contexts(traffic).contains(&word.trim())) {
+            if debug
+                .split_terminator(',')
+                .any(|word| debug_contexts(traffic).contains(&word.trim()))
+            {
                 logger::debug!(target: "librdkafka", "{client_id}: broker {node}: {traffic:?}");
             }
         }));
@@ -160,9 +165,10 @@ impl<C: ClientContext> Client<C> {
         };
         let events = Arc::<EventQueue>::default();
         let tokens = TokenRequests::new(properties.given("sasl.oauthbearer.config"));
-        let provider =
-            C::ENABLE_REFRESH_OAUTH_TOKEN.then(|| Arc::clone(&tokens).provider(Arc::clone(&events.notifier)));
-        let cluster = properties.cluster(mock.as_ref().map(|mock| mock.cluster.bootstrap()).as_deref());
+        let provider = C::ENABLE_REFRESH_OAUTH_TOKEN
+            .then(|| Arc::clone(&tokens).provider(Arc::clone(&events.notifier)));
+        let cluster =
+            properties.cluster(mock.as_ref().map(|mock| mock.cluster.bootstrap()).as_deref());
         let password_login = properties.password_login();
         let native = NativeClient {
             cluster: properties.secure(cluster, password_login.clone(), provider)?,
@@ -200,7 +206,9 @@ impl<C: ClientContext> Client<C> {
             "sasl.mechanisms",
             "sasl.password",
         ] {
-            if config.given(name).is_some() && !protocol.split('_').any(|layer| name.starts_with(layer)) {
+            if config.given(name).is_some()
+                && !protocol.split('_').any(|layer| name.starts_with(layer))
+            {
                 self.log(
                     RDKafkaLogLevel::Warning,
                     "CONFWARN",
@@ -243,8 +251,8 @@ impl<C: ClientContext> Client<C> {
         self.native.events.fatal.get().cloned()
     }
 
-    /// Replaces the user and the password of PLAIN or SCRAM, from the next login on. Open connections stay open. With another mechanism, this
-    /// has no effect.
+    /// Replaces the user and the password of PLAIN or SCRAM, from the next login on. Open
+    /// connections stay open. With another mechanism, this has no effect.
     pub fn sasl_set_credentials(&self, username: &str, password: &str) -> KafkaResult<()> {
         for text in [username, password].into_iter().filter(|text| text.contains('\0')) {
             CString::new(text)?;
@@ -260,7 +268,8 @@ impl<C: ClientContext> Client<C> {
         self.native.mock.clone().map(MockCluster::of)
     }
 
-    /// Whether this is the child of a fork, where the client must not lock or wait. The first such call reports the fatal error.
+    /// Whether this is the child of a fork, where the client must not lock or wait. The first such
+    /// call reports the fatal error.
     #[inline]
     pub(crate) fn is_forked(&self) -> bool {
         let Err(error) = self.native.events.process.check() else { return false };
@@ -293,13 +302,17 @@ impl<C: ClientContext> Client<C> {
         C: 'static,
     {
         if C::ENABLE_REFRESH_OAUTH_TOKEN {
-            self.native.spawn(Arc::clone(&self.native.tokens).respond_always(Arc::downgrade(&self.context)));
+            self.native.spawn(
+                Arc::clone(&self.native.tokens).respond_always(Arc::downgrade(&self.context)),
+            );
         }
     }
 
-    /// Runs the callbacks of the queued events, one for each item. Returns the events, because a consumer does more with some.
+    /// Runs the callbacks of the queued events, one for each item. Returns the events, because a
+    /// consumer does more with some.
     ///
-    /// Events that arrive meanwhile wait for the next call. Otherwise a slow callback for statistics would never let it end.
+    /// Events that arrive meanwhile wait for the next call. Otherwise a slow callback for
+    /// statistics would never let it end.
     pub(crate) fn handle_events(
         &self,
         statistics: impl Fn() -> Statistics,

@@ -5,14 +5,17 @@ use milena::metrics::Metrics;
 
 use super::NativeClient;
 use crate::enums::RDKafkaType;
-use crate::statistics::{Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition};
+use crate::statistics::{
+    Broker, ExactlyOnceSemantics, Partition, Statistics, Topic, TopicPartition,
+};
 use crate::topic_partition_list::NO_OFFSET;
 use crate::util::current_time_millis;
 
 impl NativeClient {
     pub(crate) fn statistics(&self, metadata: &MetadataWatch, metrics: &Metrics) -> Statistics {
         let (view, client_id) = (metadata.view(), self.config.text("client.id"));
-        let kind = if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
+        let kind =
+            if self.kind == RDKafkaType::RD_KAFKA_PRODUCER { "producer" } else { "consumer" };
         let total = |name| metrics.get(name).unwrap_or(0.0) as i64;
         let topics = view.cluster.topics().map(|topic| {
             let partitions = topic
@@ -104,8 +107,12 @@ fn broker(node: &Node, view: &MetadataView, metrics: &Metrics, counters: Broker)
         name: format!("{nodename}/{suffix}"),
         nodeid: node.id.max(-1),
         source: source.to_owned(),
-        state: if view.connection_failures.contains_key(nodename.as_str()) { "DOWN" } else { state }
-            .to_owned(),
+        state: if view.connection_failures.contains_key(nodename.as_str()) {
+            "DOWN"
+        } else {
+            state
+        }
+        .to_owned(),
         nodename,
         tx: total("request-total"),
         txbytes: total("outgoing-byte-total"),

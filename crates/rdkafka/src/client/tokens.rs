@@ -1,7 +1,8 @@
 //! [`TokenRequests`]: passes Milena's requests for OAUTHBEARER tokens to the context.
 //!
-//! The application's context need not be `'static`, so Milena's driver cannot own it and call it directly. Instead, the driver queues its
-//! requests, and they are answered whenever the application polls or makes a blocking call.
+//! The application's context need not be `'static`, so Milena's driver cannot own it and call it
+//! directly. Instead, the driver queues its requests, and they are answered whenever the
+//! application polls or makes a blocking call.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -42,7 +43,8 @@ impl TokenRequests {
         if waiting.is_empty() {
             return;
         }
-        let token = context.generate_oauth_token(self.config.as_deref()).map_err(|error| error.to_string());
+        let token =
+            context.generate_oauth_token(self.config.as_deref()).map_err(|error| error.to_string());
         let token = token.map(|token| {
             Token::new(
                 token.token,
@@ -52,7 +54,11 @@ impl TokenRequests {
         waiting.into_iter().for_each(|request| _ = request.send(token.clone()));
     }
 
-    pub(crate) async fn respond_during<F: Future>(&self, context: &impl ClientContext, call: F) -> F::Output {
+    pub(crate) async fn respond_during<F: Future>(
+        &self,
+        context: &impl ClientContext,
+        call: F,
+    ) -> F::Output {
         let mut call = pin!(call);
         poll_fn(|cx| {
             if has_tokens(context) {
@@ -69,7 +75,10 @@ impl TokenRequests {
         context: std::sync::Weak<impl ClientContext + 'static>,
     ) {
         loop {
-            poll_fn(|cx| self.notifier.poll(cx, || self.notifier.take_notification().then_some(()))).await;
+            poll_fn(|cx| {
+                self.notifier.poll(cx, || self.notifier.take_notification().then_some(()))
+            })
+            .await;
             let (requests, Some(context)) = (Arc::clone(&self), context.upgrade()) else { return };
             _ = tokio::task::spawn_blocking(move || requests.respond(&*context)).await;
         }
@@ -90,7 +99,8 @@ impl TokenProvider for ContextTokens {
         Ok(token.await??)
     }
 
-    /// There is no timeout, because an idle application answers only at its next call. If the request had timed out, that call would fail.
+    /// There is no timeout, because an idle application answers only at its next call. If the
+    /// request had timed out, that call would fail.
     fn token_timeout(&self) -> Duration {
         crate::util::UNLIMITED
     }

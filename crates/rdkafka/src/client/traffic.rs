@@ -50,9 +50,11 @@ impl WindowValues {
     }
 
     fn take(&mut self) -> Window {
-        let Self { histogram: Some(values), sum } = std::mem::take(self) else { return Window::default() };
-        let [p50, p75, p90, p95, p99, p99_99] =
-            [50.0, 75.0, 90.0, 95.0, 99.0, 99.99].map(|percent| values.value_at_percentile(percent) as i64);
+        let Self { histogram: Some(values), sum } = std::mem::take(self) else {
+            return Window::default();
+        };
+        let [p50, p75, p90, p95, p99, p99_99] = [50.0, 75.0, 90.0, 95.0, 99.0, 99.99]
+            .map(|percent| values.value_at_percentile(percent) as i64);
         let [min, max, avg, sum, cnt] =
             [values.min(), values.max(), sum / values.len().max(1), sum, values.len()]
                 .map(|value| value as i64);
@@ -93,7 +95,8 @@ impl TrafficTotals {
                 broker.changed_at = now;
             }
             Traffic::InFlight(change) => {
-                // Never go below 0, because the client may have sent its first request before it had an observer.
+                // Never go below 0, because the client may have sent its first request before it
+                // had an observer.
                 counters.waitresp_cnt = (counters.waitresp_cnt + change).max(0);
                 if change > 0 {
                     broker.sent_at = now;
@@ -105,7 +108,9 @@ impl TrafficTotals {
             }
             Traffic::TimedOut(_) => counters.req_timeouts += 1,
             Traffic::Lost(_) => counters.txerrs += 1,
-            Traffic::Throttle(millis) => broker.throttle_times.record(millis.try_into().unwrap_or(0)),
+            Traffic::Throttle(millis) => {
+                broker.throttle_times.record(millis.try_into().unwrap_or(0))
+            }
             Traffic::Batch { is_retry: true, .. } => counters.txretries += 1,
             Traffic::Batch { topic, records, bytes, queued, identity, .. } => {
                 broker.queue_times.record(queued.as_micros() as u64);
@@ -131,7 +136,8 @@ impl TrafficTotals {
             connects: broker.counters.connects.or(Some(0)),
             disconnects: broker.counters.disconnects.or(Some(0)),
             int_latency: Some(broker.queue_times.take()),
-            // There is no output queue to measure, because a request is built only when the connection can send it.
+            // There is no output queue to measure, because a request is built only when the
+            // connection can send it.
             outbuf_latency: Some(Window::default()),
             rtt: Some(broker.round_trips.take()),
             throttle: Some(broker.throttle_times.take()),
@@ -149,7 +155,9 @@ impl TrafficTotals {
 
 /// Returns the words in the property `debug` that log this event.
 pub(super) fn debug_contexts(traffic: Traffic<'_>) -> &'static [&'static str] {
-    use ApiKey::{ConsumerGroupHeartbeat, Heartbeat, JoinGroup, LeaveGroup, OffsetCommit, SyncGroup};
+    use ApiKey::{
+        ConsumerGroupHeartbeat, Heartbeat, JoinGroup, LeaveGroup, OffsetCommit, SyncGroup,
+    };
     match traffic {
         Traffic::InFlight(_) | Traffic::Throttle(0) => &[],
         Traffic::Batch { .. } => &["all", "msg"],
@@ -157,8 +165,12 @@ pub(super) fn debug_contexts(traffic: Traffic<'_>) -> &'static [&'static str] {
             ApiKey::Metadata => &["all", "protocol", "metadata", "topic"],
             ApiKey::Fetch | ApiKey::ListOffsets => &["all", "protocol", "fetch"],
             ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => &["all", "protocol", "security"],
-            ApiKey::InitProducerId | ApiKey::TxnOffsetCommit | ApiKey::EndTxn => &["all", "protocol", "eos"],
-            JoinGroup | SyncGroup | LeaveGroup | OffsetCommit => &["all", "protocol", "cgrp", "consumer"],
+            ApiKey::InitProducerId | ApiKey::TxnOffsetCommit | ApiKey::EndTxn => {
+                &["all", "protocol", "eos"]
+            }
+            JoinGroup | SyncGroup | LeaveGroup | OffsetCommit => {
+                &["all", "protocol", "cgrp", "consumer"]
+            }
             Heartbeat | ConsumerGroupHeartbeat => &["all", "protocol", "cgrp"],
             _ => &["all", "protocol"],
         },

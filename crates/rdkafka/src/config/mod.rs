@@ -1,7 +1,7 @@
 //! The properties of a client, with librdkafka's names, values and defaults.
 //!
-//! Start with `properties.tsv`, which has all properties. Their values are checked, and then converted into
-//! Milena's settings.
+//! Start with `properties.tsv`, which has all properties. Their values are checked, and then
+//! converted into Milena's settings.
 
 mod properties;
 mod security;
@@ -78,7 +78,8 @@ impl ClientConfig {
 }
 
 fn printable<'a>(key: &str, value: &'a str) -> &'a str {
-    const SECRETS: [&str; 6] = ["password", "passphrase", "secret", "key.pem", "oauthbearer.config", "jaas"];
+    const SECRETS: [&str; 6] =
+        ["password", "passphrase", "secret", "key.pem", "oauthbearer.config", "jaas"];
     let is_secret = SECRETS.iter().any(|word| key.contains(word)) || value.contains("PRIVATE KEY");
     if is_secret { "[sanitized for safety]" } else { value }
 }

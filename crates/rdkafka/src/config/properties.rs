@@ -22,7 +22,8 @@ use crate::util::UNLIMITED;
 static PROPERTIES: LazyLock<BTreeMap<&str, Property>> = LazyLock::new(|| {
     let rows = include_str!("properties.tsv").lines().skip(1).map(|line| {
         let mut cells = line.splitn(5, ['\t', ' ']);
-        let [name, values, default, usage, target] = std::array::from_fn(|_| cells.next().unwrap_or(""));
+        let [name, values, default, usage, target] =
+            std::array::from_fn(|_| cells.next().unwrap_or(""));
         (name, Property { name, values, default, usage, target })
     });
     rows.collect()
@@ -39,7 +40,8 @@ struct Property {
 
 impl Property {
     fn find(name: &str) -> Option<&'static Self> {
-        let found = PROPERTIES.get(name).or_else(|| PROPERTIES.get(name.strip_prefix("topic.")?))?;
+        let found =
+            PROPERTIES.get(name).or_else(|| PROPERTIES.get(name.strip_prefix("topic.")?))?;
         if found.usage == "alias" { PROPERTIES.get(found.target) } else { Some(found) }
     }
 
@@ -64,11 +66,14 @@ impl Property {
             }
             return Ok(if self.name == "linger.ms" { number } else { number.trunc() }.to_string());
         }
-        let find = |word: &str| allowed.split(',').find(|known| known.eq_ignore_ascii_case(word.trim()));
+        let find =
+            |word: &str| allowed.split(',').find(|known| known.eq_ignore_ascii_case(word.trim()));
         match (allowed, value.as_str()) {
             ("true,false", "t" | "1") => Ok("true".to_owned()),
             ("true,false", "f" | "0") => Ok("false".to_owned()),
-            _ if self.name == "debug" && value.split_terminator(',').all(|word| find(word).is_some()) => {
+            _ if self.name == "debug"
+                && value.split_terminator(',').all(|word| find(word).is_some()) =>
+            {
                 Ok(value)
             }
             _ => find(&value).map(str::to_owned).ok_or_else(|| format!("must be one of {allowed}")),
@@ -88,7 +93,12 @@ impl NativeClientConfig {
         for (key, value) in BTreeMap::from_iter(given) {
             let name = if Property::find(key).is_some() { key } else { printable_name(key) };
             let error = |result, reason| {
-                KafkaError::ClientConfig(result, reason, name.to_owned(), printable_value(value).to_owned())
+                KafkaError::ClientConfig(
+                    result,
+                    reason,
+                    name.to_owned(),
+                    printable_value(value).to_owned(),
+                )
             };
             let property = Property::find(key).ok_or_else(|| {
                 error(RD_KAFKA_CONF_UNKNOWN, format!("No such configuration property: \"{name}\""))
@@ -143,7 +153,10 @@ impl NativeClientConfig {
     }
 
     /// Returns Milena's names and the values of the properties with this use.
-    pub(super) fn settings(&self, usage: &'static str) -> impl Iterator<Item = (&'static str, &str)> {
+    pub(super) fn settings(
+        &self,
+        usage: &'static str,
+    ) -> impl Iterator<Item = (&'static str, &str)> {
         let used = PROPERTIES.values().filter(move |property| property.usage == usage);
         used.map(|property| (property.target, self.text(property.name)))
             .filter(|(_, value)| !value.is_empty())

@@ -22,8 +22,9 @@ impl NativeClientConfig {
         }
     }
 
-    /// Adds TLS and the login. `password` is the result of [`password_login`](Self::password_login). `tokens` calls the context, if it has a
-    /// callback for tokens.
+    /// Adds TLS and the login. `password` is the result of
+    /// [`password_login`](Self::password_login). `tokens` calls the context, if it has a callback
+    /// for tokens.
     pub(crate) fn secure(
         &self,
         mut cluster: ClientConfig,
@@ -31,14 +32,20 @@ impl NativeClientConfig {
         tokens: Option<impl TokenProvider>,
     ) -> KafkaResult<ClientConfig> {
         let protocol = self.text("security.protocol").to_ascii_uppercase();
-        let mut schemes =
-            self.text("bootstrap.servers").split([',', ' ']).filter_map(|address| address.split_once("://"));
-        if let Some((scheme, _)) = schemes.find(|(scheme, _)| !scheme.eq_ignore_ascii_case(&protocol)) {
-            let is_known =
-                ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"].contains(&&*scheme.to_ascii_uppercase());
-            let scheme = if is_known { scheme } else { milena_core::config::printable_value(scheme) };
+        let mut schemes = self
+            .text("bootstrap.servers")
+            .split([',', ' '])
+            .filter_map(|address| address.split_once("://"));
+        if let Some((scheme, _)) =
+            schemes.find(|(scheme, _)| !scheme.eq_ignore_ascii_case(&protocol))
+        {
+            let is_known = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+                .contains(&&*scheme.to_ascii_uppercase());
+            let scheme =
+                if is_known { scheme } else { milena_core::config::printable_value(scheme) };
             return Err(KafkaError::creation(format!(
-                "the protocol `{scheme}://` in bootstrap.servers does not match security.protocol={protocol}"
+                "the protocol `{scheme}://` in bootstrap.servers does not match \
+                 security.protocol={protocol}"
             )));
         }
         cluster = cluster.set("security.protocol", &protocol);
@@ -60,7 +67,9 @@ impl NativeClientConfig {
         match (self.pem("ssl.certificate")?, self.pem("ssl.key")?) {
             (Some(chain), Some(key)) => Ok(tls.identity_pem(chain, key)),
             (None, None) => Ok(tls),
-            _ => Err(KafkaError::creation("a client certificate needs both ssl.certificate.* and ssl.key.*")),
+            _ => Err(KafkaError::creation(
+                "a client certificate needs both ssl.certificate.* and ssl.key.*",
+            )),
         }
     }
 
@@ -69,24 +78,31 @@ impl NativeClientConfig {
         match (self.given(&format!("{prefix}.pem")), self.given(&format!("{prefix}.location"))) {
             (Some(text), _) => Ok(Some(text.to_owned())),
             (None, None | Some("probe")) => Ok(None),
-            (None, Some(path)) => read_pem(path.as_ref())
-                .map(Some)
-                .map_err(|error| KafkaError::creation(format!("{prefix}.location failed: {path}: {error}"))),
+            (None, Some(path)) => read_pem(path.as_ref()).map(Some).map_err(|error| {
+                KafkaError::creation(format!("{prefix}.location failed: {path}: {error}"))
+            }),
         }
     }
 
-    fn log_in(&self, cluster: ClientConfig, tokens: Option<impl TokenProvider>) -> KafkaResult<ClientConfig> {
+    fn log_in(
+        &self,
+        cluster: ClientConfig,
+        tokens: Option<impl TokenProvider>,
+    ) -> KafkaResult<ClientConfig> {
         let mechanism = self.text("sasl.mechanisms").to_ascii_uppercase();
         let cluster = cluster.set("sasl.mechanism", &mechanism);
         match (mechanism.as_str(), tokens) {
             ("GSSAPI", _) => self.kerberos(cluster),
-            ("OAUTHBEARER", _) if self.text("sasl.oauthbearer.method") == "oidc" => self.oidc(cluster),
+            ("OAUTHBEARER", _) if self.text("sasl.oauthbearer.method") == "oidc" => {
+                self.oidc(cluster)
+            }
             ("OAUTHBEARER", _) if self.flag("enable.sasl.oauthbearer.unsecure.jwt") => {
                 Ok(cluster.sasl(self.unsecured_tokens()?))
             }
             ("OAUTHBEARER", Some(tokens)) => Ok(cluster.sasl(Sasl::oauthbearer(tokens))),
             ("OAUTHBEARER", None) => Err(KafkaError::creation(
-                "OAUTHBEARER needs sasl.oauthbearer.method=oidc, or a context with ENABLE_REFRESH_OAUTH_TOKEN",
+                "OAUTHBEARER needs sasl.oauthbearer.method=oidc, or a context with \
+                 ENABLE_REFRESH_OAUTH_TOKEN",
             )),
             // The client says whether the mechanism is unknown, or which of these is missing.
             _ => Ok(["sasl.username", "sasl.password"]
@@ -98,7 +114,9 @@ impl NativeClientConfig {
     fn kerberos(&self, cluster: ClientConfig) -> KafkaResult<ClientConfig> {
         let (service, keytab) = ("sasl.kerberos.service.name", self.given("sasl.kerberos.keytab"));
         if keytab.or(self.given("sasl.mechanisms")).or(self.given(service)).is_none() {
-            return Err(KafkaError::creation("security.protocol needs a login: set sasl.mechanisms"));
+            return Err(KafkaError::creation(
+                "security.protocol needs a login: set sasl.mechanisms",
+            ));
         }
         let options = match keytab {
             Some(keytab) => format!(
@@ -119,13 +137,16 @@ impl NativeClientConfig {
             .filter_map(|pair| pair.trim().split_once('='));
         let mut options: Vec<_> =
             extensions.map(|(key, value)| format!("extension_{key}={value:?}")).collect();
-        options.extend(self.pem("https.ca")?.map(|pem| format!("ssl.truststore.certificates={pem:?}")));
+        options.extend(
+            self.pem("https.ca")?.map(|pem| format!("ssl.truststore.certificates={pem:?}")),
+        );
         if self.text("sasl.oauthbearer.grant.type") != "client_credentials" {
             cluster = cluster.set("sasl.oauthbearer.jwt.retriever.class", "JwtBearerJwtRetriever");
         }
-        Ok(self
-            .apply("oidc", cluster)
-            .set("sasl.jaas.config", &format!("OAuthBearerLoginModule required {};", options.join(" "))))
+        Ok(self.apply("oidc", cluster).set(
+            "sasl.jaas.config",
+            &format!("OAuthBearerLoginModule required {};", options.join(" ")),
+        ))
     }
 
     fn unsecured_tokens(&self) -> KafkaResult<Sasl> {
@@ -136,9 +157,13 @@ impl NativeClientConfig {
             .ok_or_else(|| KafkaError::creation("sasl.oauthbearer.config needs principal=NAME"))?
             .to_owned();
         let lifetime = Duration::from_secs(
-            option("lifeSeconds=").and_then(|text| text.parse::<u32>().ok()).map_or(3600, u64::from),
+            option("lifeSeconds=")
+                .and_then(|text| text.parse::<u32>().ok())
+                .map_or(3600, u64::from),
         );
-        Ok(Sasl::oauthbearer(move || std::future::ready(Ok(Token::unsecured_for_tests(&user, lifetime)))))
+        Ok(Sasl::oauthbearer(move || {
+            std::future::ready(Ok(Token::unsecured_for_tests(&user, lifetime)))
+        }))
     }
 }
 
@@ -146,7 +171,8 @@ fn read_pem(path: &Path) -> io::Result<String> {
     if !path.is_dir() {
         return fs::read_to_string(path);
     }
-    // OpenSSL reads `5ed36f99.0`, `5ed36f99.1` and so on, until a file is missing or a link is broken. It trusts no other file of a folder.
+    // OpenSSL reads `5ed36f99.0`, `5ed36f99.1` and so on, until a file is missing or a link is
+    // broken. It trusts no other file of a folder.
     let mut texts = Vec::new();
     for file in fs::read_dir(path)?.flatten() {
         if let Some(hash) = hash_of_first_file(&file.file_name().to_string_lossy()) {
@@ -157,7 +183,8 @@ fn read_pem(path: &Path) -> io::Result<String> {
     Ok(texts.join("\n"))
 }
 
-/// Returns the hash in a name such as `5ed36f99.0`, which `openssl rehash` gives to the first certificate with a subject.
+/// Returns the hash in a name such as `5ed36f99.0`, which `openssl rehash` gives to the first
+/// certificate with a subject.
 fn hash_of_first_file(name: &str) -> Option<u32> {
     u32::from_str_radix(name.strip_suffix(".0").filter(|hash| hash.len() == 8)?, 16).ok()
 }

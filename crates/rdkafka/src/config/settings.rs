@@ -7,28 +7,36 @@ use milena_core::config::{Compatibility, ConfigError, ProducerConfig};
 use super::NativeClientConfig;
 use crate::util::UNLIMITED;
 
-/// A placeholder for a missing bootstrap.servers, which librdkafka allows. The name never resolves (RFC 2606), and tells the user what is
-/// missing when it appears in an error.
+/// A placeholder for a missing bootstrap.servers, which librdkafka allows. The name never resolves
+/// (RFC 2606), and tells the user what is missing when it appears in an error.
 const NO_BOOTSTRAP: &str = "bootstrap-servers-is-not-set.invalid";
 const MAX_IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
 
-/// The minimum buffer.memory. The program's own limit is enforced earlier, before a record reaches that buffer.
+/// The minimum buffer.memory. The program's own limit is enforced earlier, before a record reaches
+/// that buffer.
 const BUFFER_MIN: usize = 32 << 20;
 
 impl NativeClientConfig {
     /// Returns the settings that all clients have, without TLS and SASL.
     pub(crate) fn cluster(&self, mock_bootstrap: Option<&str>) -> ClientConfig {
         let addresses = mock_bootstrap.or(self.given("bootstrap.servers")).unwrap_or(NO_BOOTSTRAP);
-        let addresses: Vec<_> =
-            addresses.split([',', ' ']).filter(|address| !address.is_empty()).map(host_and_port).collect();
+        let addresses: Vec<_> = addresses
+            .split([',', ' '])
+            .filter(|address| !address.is_empty())
+            .map(host_and_port)
+            .collect();
         let mut cluster = self.apply("client", ClientConfig::new(addresses.join(",")));
         for (property, setting) in [
             ("topic.metadata.refresh.interval.ms", "metadata.max.age.ms"),
             ("connections.max.idle.ms", "connections.max.idle.ms"),
-            ("metadata.recovery.rebootstrap.trigger.ms", "metadata.recovery.rebootstrap.trigger.ms"),
+            (
+                "metadata.recovery.rebootstrap.trigger.ms",
+                "metadata.recovery.rebootstrap.trigger.ms",
+            ),
             ("socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.max.ms"),
         ] {
-            cluster = cluster.set(setting, &self.millis_or_unlimited(property).as_millis().to_string());
+            cluster =
+                cluster.set(setting, &self.millis_or_unlimited(property).as_millis().to_string());
         }
         cluster
     }
@@ -62,7 +70,8 @@ impl NativeClientConfig {
                 let level = if codec == "gzip" { level.min(9) } else { level };
                 config.set(&format!("compression.{codec}.level"), &level.to_string())?;
             }
-            // Each call has its own timeout. And unlike in Kafka, a record may time out before its request.
+            // Each call has its own timeout. And unlike in Kafka, a record may time out before its
+            // request.
             (config.max_block, config.delivery_timeout) = (UNLIMITED, UNLIMITED);
             config.validate()?;
             self.set_delivery_timeout(config)
@@ -91,14 +100,16 @@ impl NativeClientConfig {
             "error" => OffsetReset::None,
             _ => OffsetReset::Latest,
         };
-        // Without a group.id, all calls that need the group are refused. So no broker sees this name.
+        // Without a group.id, all calls that need the group are refused. So no broker sees this
+        // name.
         let builder = Consumer::builder(cluster)
             .group("none")
             .auto_offset_reset(reset)
             .auto_commit(false)
             .set("max.poll.records", &i32::MAX.to_string());
         let is_classic = self.text("group.protocol") == "classic";
-        let settings = self.settings("consumer").chain(self.settings("classic").filter(|_| is_classic));
+        let settings =
+            self.settings("consumer").chain(self.settings("classic").filter(|_| is_classic));
         let mut builder = settings.fold(builder, |builder, (key, value)| builder.set(key, value));
         let session = self.number("session.timeout.ms");
         if is_classic && self.number("heartbeat.interval.ms") >= session {
@@ -108,7 +119,8 @@ impl NativeClientConfig {
     }
 }
 
-/// Normalizes an address. In librdkafka, it may have a protocol before the host, and the port is optional.
+/// Normalizes an address. In librdkafka, it may have a protocol before the host, and the port is
+/// optional.
 fn host_and_port(address: &str) -> String {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/');
     if address.contains(':') && !address.ends_with(']') {

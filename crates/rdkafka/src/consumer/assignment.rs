@@ -15,16 +15,17 @@ use crate::error::RDKafkaErrorCode;
 use crate::topic_partition_list::NO_OFFSET;
 use crate::{Offset, Statistics};
 
-/// With librdkafka, the program applies each rebalance itself. So its assignment lags behind that of Milena's consumer, or is only a part
-/// of it. The lock around this makes a change atomic for polls and commits. In the lock order, it comes after the lock of a queue's
-/// decoder.
+/// With librdkafka, the program applies each rebalance itself. So its assignment lags behind that
+/// of Milena's consumer, or is only a part of it. The lock around this makes a change atomic for
+/// polls and commits. In the lock order, it comes after the lock of a queue's decoder.
 pub(super) struct Assignment {
     core: ConsumerHandle,
     /// The partitions with their start offsets.
     pub(super) partitions: BTreeMap<TopicPartition, (Offset, Arc<ReadTotals>)>,
     /// The last offsets of the asynchronous commits that wait for earlier ones to end.
     pub(super) deferred_commits: RecordOffsets,
-    /// The partitions that the program has paused. Like in librdkafka, a pause outlives assignments.
+    /// The partitions that the program has paused. Like in librdkafka, a pause outlives
+    /// assignments.
     paused: BTreeSet<TopicPartition>,
     /// The partition queues with the number of their handles. They outlive assignments.
     split: BTreeMap<TopicPartition, (Arc<FetchQueue>, usize)>,
@@ -49,21 +50,27 @@ impl Assignment {
         }
     }
 
-    /// Takes the next fetch or error of a queue from Milena's consumer. If there is none, its arrival will notify the queue.
-    pub(super) fn next_fetch(&mut self, queue: &FetchQueue) -> Option<Result<FetchDecoder, ReadStop>> {
+    /// Takes the next fetch or error of a queue from Milena's consumer. If there is none, its
+    /// arrival will notify the queue.
+    pub(super) fn next_fetch(
+        &mut self,
+        queue: &FetchQueue,
+    ) -> Option<Result<FetchDecoder, ReadStop>> {
         // Milena's consumer already has the waker of a partition queue.
         let waker = if queue.partition.is_some() {
             Waker::noop().clone()
         } else {
             Arc::clone(&queue.notifier).into()
         };
-        let polled = self.core.poll_outcome(queue.partition.as_ref(), &mut Context::from_waker(&waker));
+        let polled =
+            self.core.poll_outcome(queue.partition.as_ref(), &mut Context::from_waker(&waker));
         let Poll::Ready(outcome) = polled else { return None };
         Some(match outcome? {
             FetchOutcome::Batches(fetched) => {
                 self.limit.note_fetch(&fetched);
                 self.core.limit_unread(self.limit.bytes());
-                let totals = self.partitions.get(&fetched.partition).map(|(_, totals)| Arc::clone(totals));
+                let totals =
+                    self.partitions.get(&fetched.partition).map(|(_, totals)| Arc::clone(totals));
                 Ok(FetchDecoder::new(fetched, totals.unwrap_or_default()))
             }
             FetchOutcome::EndReached(name, _) => Err(ReadStop::End(name.partition)),
@@ -72,7 +79,8 @@ impl Assignment {
     }
 
     pub(super) fn set_paused(&mut self, name: &TopicPartition, is_paused: bool) {
-        let is_changed = if is_paused { self.paused.insert(name.clone()) } else { self.paused.remove(name) };
+        let is_changed =
+            if is_paused { self.paused.insert(name.clone()) } else { self.paused.remove(name) };
         if is_changed && self.partitions.contains_key(name) {
             self.apply_pause(name);
         }
@@ -82,24 +90,31 @@ impl Assignment {
         if self.paused.contains(name) { self.core.pause(name) } else { self.core.resume(name) }
     }
 
-    /// Starts fetching a new partition, unless it is paused. Returns false if Milena's consumer does not have it.
+    /// Starts fetching a new partition, unless it is paused. Returns false if Milena's consumer
+    /// does not have it.
     pub(super) fn start(&self, name: &TopicPartition, offset: Offset) -> bool {
         self.core.reassign(name, offset.to_start()) && self.apply_pause(name)
     }
 
     /// Fails if the partition is not in the program's assignment.
-    pub(super) fn seek(&self, name: &TopicPartition, offset: Offset) -> Result<(), RDKafkaErrorCode> {
+    pub(super) fn seek(
+        &self,
+        name: &TopicPartition,
+        offset: Offset,
+    ) -> Result<(), RDKafkaErrorCode> {
         if !self.partitions.contains_key(name) {
-            let exists = self
-                .core
-                .metadata()
-                .view()
-                .cluster
-                .topic(&name.topic)
-                .is_some_and(|topic| (0..topic.partitions.len() as i32).contains(&name.partition));
-            return Err(if exists { RDKafkaErrorCode::State } else { RDKafkaErrorCode::UnknownPartition });
+            let exists =
+                self.core.metadata().view().cluster.topic(&name.topic).is_some_and(|topic| {
+                    (0..topic.partitions.len() as i32).contains(&name.partition)
+                });
+            return Err(if exists {
+                RDKafkaErrorCode::State
+            } else {
+                RDKafkaErrorCode::UnknownPartition
+            });
         }
-        // The group may have taken the partition already. The program learns that only in its next poll (behaviour rdkafka_67).
+        // The group may have taken the partition already. The program learns that only in its next
+        // poll (behaviour rdkafka_67).
         self.core.seek(name, offset.to_start());
         Ok(())
     }

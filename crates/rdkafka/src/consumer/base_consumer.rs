@@ -1,6 +1,7 @@
 //! The consumer whose polls block.
 //!
-//! [`ConsumerContext`] and the trait in `calls.rs` are part of this module, because rdkafka's signatures make all three name each other.
+//! [`ConsumerContext`] and the trait in `calls.rs` are part of this module, because rdkafka's
+//! signatures make all three name each other.
 
 pub(super) mod calls;
 
@@ -35,7 +36,8 @@ const ASYNC_DROP_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// A consumer whose callbacks run in [`poll`](Self::poll).
 ///
-/// Dropping it revokes its partitions, commits, and leaves the group. The drop waits for at most 5 s, and in tokio for 5 ms.
+/// Dropping it revokes its partitions, commits, and leaves the group. The drop waits for at most
+/// 5 s, and in tokio for 5 ms.
 pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     pub(super) client: Client<C>,
     pub(super) core: Arc<ConsumerCore>,
@@ -45,13 +47,16 @@ pub struct BaseConsumer<C: ConsumerContext = DefaultConsumerContext> {
     /// Held by the poll that runs callbacks. No thread waits for it.
     callbacks: Mutex<()>,
     pub(super) is_assignment_lost: AtomicBool,
-    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even such an assignment, so programs can rely
-    /// on the two callbacks alternating. Milena's consumer instead has an empty revocation before each join.
+    /// Whether the last callback has given an eager member no partitions. librdkafka revokes even
+    /// such an assignment, so programs can rely on the two callbacks alternating. Milena's consumer
+    /// instead has an empty revocation before each join.
     owes_empty_revocation: AtomicBool,
-    /// Whether a rebalance callback has begun. Before its first join, a member of librdkafka does not know the protocol of its group.
+    /// Whether a rebalance callback has begun. Before its first join, a member of librdkafka does
+    /// not know the protocol of its group.
     has_joined: AtomicBool,
-    /// A revocation whose callback has run. As with librdkafka, the group waits until the program has unassigned its partitions, which it
-    /// may do later, after it has finished and committed their records.
+    /// A revocation whose callback has run. As with librdkafka, the group waits until the program
+    /// has unassigned its partitions, which it may do later, after it has finished and committed
+    /// their records.
     open_revocation: Mutex<Option<RebalanceEvent>>,
 }
 
@@ -73,8 +78,12 @@ impl FromClientConfig for BaseConsumer {
 
 impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client =
-            Client::new(config, config.create_native_config()?, RDKafkaType::RD_KAFKA_CONSUMER, context)?;
+        let client = Client::new(
+            config,
+            config.create_native_config()?,
+            RDKafkaType::RD_KAFKA_CONSUMER,
+            context,
+        )?;
         let consumer = client
             .native
             .config
@@ -96,7 +105,8 @@ impl<C: ConsumerContext> FromClientConfigAndContext<C> for BaseConsumer<C> {
 }
 
 impl<C: ConsumerContext> BaseConsumer<C> {
-    /// Runs the callbacks that are due, and returns the next record or error. None after the timeout.
+    /// Runs the callbacks that are due, and returns the next record or error. None after the
+    /// timeout.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) -> Option<KafkaResult<BorrowedMessage<'_>>> {
         self.wait_for_next(&self.core.main_queue, timeout.into())
     }
@@ -106,11 +116,17 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         Iter(self)
     }
 
-    /// Gives a partition its own queue, until that is dropped. The queue also serves later assignments of the partition.
+    /// Gives a partition its own queue, until that is dropped. The queue also serves later
+    /// assignments of the partition.
     ///
-    /// Callbacks still run only in the polls of the consumer, so a member must poll that too. If a rebalance waits for it, a poll of a
-    /// partition queue reports `PollExceeded` to the context. Returns None if the partition is negative.
-    pub fn split_partition_queue(self: &Arc<Self>, topic: &str, partition: i32) -> Option<PartitionQueue<C>> {
+    /// Callbacks still run only in the polls of the consumer, so a member must poll that too. If a
+    /// rebalance waits for it, a poll of a partition queue reports `PollExceeded` to the context.
+    /// Returns None if the partition is negative.
+    pub fn split_partition_queue(
+        self: &Arc<Self>,
+        topic: &str,
+        partition: i32,
+    ) -> Option<PartitionQueue<C>> {
         if self.client.is_forked() {
             return None;
         }
@@ -119,10 +135,14 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         Some(PartitionQueue { consumer: Arc::clone(self), name, queue })
     }
 
-    /// Sets a function that is called when a poll may have work. It runs on any thread, and must not call the consumer.
+    /// Sets a function that is called when a poll may have work. It runs on any thread, and must
+    /// not call the consumer.
     pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
         self.polls().set_callback(callback);
-        self.core.group().consumer().watch_main_queue(Arc::clone(&self.core.events.notifier).into());
+        self.core
+            .group()
+            .consumer()
+            .watch_main_queue(Arc::clone(&self.core.events.notifier).into());
         self.polls().notify();
     }
 
@@ -133,7 +153,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
         let Some(consumer) = self.consumer.lock().take() else { return Ok(()) };
         let mut assignment = self.core.assignment();
-        // Other threads may still read their queues, and a commit in the hook would lack those records.
+        // Other threads may still read their queues, and a commit in the hook would lack those
+        // records.
         for name in assignment.partitions() {
             self.core.group().consumer().pause(name);
         }
@@ -154,7 +175,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         _ = self.closing.set(self.core.runtime.spawn(async move {
             // The rest of the time is for leaving the group. The commits continue meanwhile.
             _ = tokio::time::timeout(CLOSE_TIMEOUT / 2, core.wait_for_commits()).await;
-            if let Err(error) = consumer.close(close_at.saturating_duration_since(Instant::now())).await {
+            if let Err(error) =
+                consumer.close(close_at.saturating_duration_since(Instant::now())).await
+            {
                 core.events.explain(error);
             }
             drop(exit_delay);
@@ -199,7 +222,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         {
             return error.map(Err);
         }
-        if queue.partition.is_some() && self.core.take_stalled_rebalance() && !self.callbacks.is_locked() {
+        if queue.partition.is_some()
+            && self.core.take_stalled_rebalance()
+            && !self.callbacks.is_locked()
+        {
             self.report_stalled_rebalance();
         }
         Some(match self.core.pop(queue)? {
@@ -211,18 +237,20 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         })
     }
 
-    /// Reports that a rebalance is waiting for a poll of the main queue. A partition queue must not run the rebalance hooks itself, because
-    /// they often wait for the threads that read the partitions.
+    /// Reports that a rebalance is waiting for a poll of the main queue. A partition queue must not
+    /// run the rebalance hooks itself, because they often wait for the threads that read the
+    /// partitions.
     #[cold]
     fn report_stalled_rebalance(&self) {
-        let reason = "a rebalance waits for a poll of the main queue, and the member loses its partitions without it: \
-                      poll the consumer itself, not only its partition queues";
+        let reason = "a rebalance waits for a poll of the main queue, and the member loses its \
+            partitions without it: poll the consumer itself, not only its partition queues";
         self.client.log(RDKafkaLogLevel::Warning, "MAXPOLL", reason);
         self.context().error(KafkaError::Global(RDKafkaErrorCode::PollExceeded), reason);
     }
 
-    /// Runs the callbacks that are due, unless another poll does. Breaks at an error for the program, and after a rebalance
-    /// callback: as in rdkafka, a program that polls without waiting can react to a rebalance before it gets the next record.
+    /// Runs the callbacks that are due, unless another poll does. Breaks at an error for the
+    /// program, and after a rebalance callback: as in rdkafka, a program that polls without waiting
+    /// can react to a rebalance before it gets the next record.
     #[cold]
     fn run_callbacks(&self) -> ControlFlow<Option<KafkaError>> {
         let Some(running) = self.callbacks.try_lock() else { return ControlFlow::Continue(()) };
@@ -264,7 +292,8 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             return Ok(false);
         }
         if self.core.group().take_overdue_poll() {
-            let reason = "the consumer has left its group, because the program has not polled for max.poll.interval.ms";
+            let reason = "the consumer has left its group, because the program has not polled for \
+                max.poll.interval.ms";
             let error = RDKafkaError::new(RDKafkaErrorCode::PollExceeded, reason);
             return Err(KafkaError::MessageConsumption(self.client.explain(error)));
         }
@@ -316,13 +345,18 @@ impl<C: ConsumerContext> BaseConsumer<C> {
 
     fn rebalance(&self, event: &RebalanceEvent) {
         let (code, partitions) = match event {
-            RebalanceEvent::Assigned(added) => (RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS, added),
+            RebalanceEvent::Assigned(added) => {
+                (RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS, added)
+            }
             RebalanceEvent::Revoked(removed) | RebalanceEvent::Lost(removed) => {
                 (RDKafkaRespErr::RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS, removed)
             }
         };
         let is_assignment = matches!(event, RebalanceEvent::Assigned(_));
-        if !is_assignment && partitions.is_empty() && !self.owes_empty_revocation.load(Ordering::Relaxed) {
+        if !is_assignment
+            && partitions.is_empty()
+            && !self.owes_empty_revocation.load(Ordering::Relaxed)
+        {
             self.core.group().complete_rebalance_event(event, true);
             return;
         }
@@ -340,7 +374,9 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         self.context().rebalance(
             self,
             code,
-            &mut TopicPartitionList::of(partitions.iter().map(|name| (name.clone(), Offset::Invalid))),
+            &mut TopicPartitionList::of(
+                partitions.iter().map(|name| (name.clone(), Offset::Invalid)),
+            ),
         );
         if is_assignment {
             self.core.group().complete_rebalance_event(event, true);
@@ -350,32 +386,42 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         }
     }
 
-    /// Completes the open revocation, if there is one. Returns false if the last callback still waits for the program's change.
+    /// Completes the open revocation, if there is one. Returns false if the last callback still
+    /// waits for the program's change.
     fn complete_revocation(&self) -> bool {
         if self.core.awaits_assignment_change.load(Ordering::Acquire) {
             return false;
         }
         let event = self.open_revocation.lock().take();
-        if let Some(event @ (RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions))) = &event
+        if let Some(
+            event @ (RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions)),
+        ) = &event
         {
             self.is_assignment_lost.store(false, Ordering::Relaxed);
-            _ = self
-                .core
-                .change_assignment(|name| partitions.binary_search(name).is_ok(), &TopicPartitionList::new());
+            _ = self.core.change_assignment(
+                |name| partitions.binary_search(name).is_ok(),
+                &TopicPartitionList::new(),
+            );
             self.core.group().complete_rebalance_event(event, true);
         }
         true
     }
 
     /// Replaces the assignment, or adds to it.
-    pub(super) fn assign_partitions(&self, added: &TopicPartitionList, replaces: bool) -> KafkaResult<()> {
+    pub(super) fn assign_partitions(
+        &self,
+        added: &TopicPartitionList,
+        replaces: bool,
+    ) -> KafkaResult<()> {
         if self.client.is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
-        // After `unsubscribe`, the group must take its partitions back before the program can assign partitions manually.
+        // After `unsubscribe`, the group must take its partitions back before the program can
+        // assign partitions manually.
         let is_leaving = || {
             self.core.subscription.lock().is_empty()
-                && (self.core.group().is_member() || self.owes_empty_revocation.load(Ordering::Relaxed))
+                && (self.core.group().is_member()
+                    || self.owes_empty_revocation.load(Ordering::Relaxed))
         };
         let is_for_callback = self.callbacks.is_locked()
             || self.core.awaits_assignment_change.load(Ordering::Acquire)
@@ -417,8 +463,11 @@ impl<C: ConsumerContext> BaseConsumer<C> {
             return Ok(FailedPartitions::default());
         };
         drop(assignment);
-        let result = self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
-        result.and_then(Result::ok).ok_or(KafkaError::ConsumerCommit(RDKafkaErrorCode::OperationTimedOut))
+        let result =
+            self.client.wait(self.is_closing().then(|| Instant::now() + CLOSE_TIMEOUT), commit);
+        result
+            .and_then(Result::ok)
+            .ok_or(KafkaError::ConsumerCommit(RDKafkaErrorCode::OperationTimedOut))
     }
 
     /// Blocks until Milena's consumer has looked up offsets.
@@ -427,8 +476,10 @@ impl<C: ConsumerContext> BaseConsumer<C> {
         timeout: Timeout,
         call: impl Future<Output = milena::Result<T>>,
     ) -> KafkaResult<T> {
-        let result =
-            self.client.wait(timeout.deadline(), call).ok_or_else(|| RDKafkaError::timed_out("offsets"));
+        let result = self
+            .client
+            .wait(timeout.deadline(), call)
+            .ok_or_else(|| RDKafkaError::timed_out("offsets"));
         result
             .and_then(|result| Ok(result?))
             .map_err(|error| KafkaError::MetadataFetch(self.client.explain(error)))
@@ -447,7 +498,8 @@ impl<C: ConsumerContext> Drop for BaseConsumer<C> {
             return;
         }
         _ = self.close_queue();
-        let timeout = if Handle::try_current().is_ok() { ASYNC_DROP_TIMEOUT } else { CLOSE_TIMEOUT };
+        let timeout =
+            if Handle::try_current().is_ok() { ASYNC_DROP_TIMEOUT } else { CLOSE_TIMEOUT };
         if let Some(closing) = self.closing.take()
             && !std::thread::panicking()
         {
@@ -490,7 +542,8 @@ impl<C: ConsumerContext> PartitionQueue<C> {
         self.consumer.wait_for_next(&self.queue, timeout.into())
     }
 
-    /// Sets a function that is called when the empty queue gets records. It runs on any thread, and must not call the consumer.
+    /// Sets a function that is called when the empty queue gets records. It runs on any thread, and
+    /// must not call the consumer.
     pub fn set_nonempty_callback<F: Fn() + Send + Sync + 'static>(&mut self, callback: F) {
         self.queue.notifier.set_callback(callback);
     }
@@ -515,9 +568,11 @@ pub enum Rebalance<'a> {
     Error(KafkaError),
 }
 
-/// The callbacks of a consumer. They may block and call the consumer: heartbeats continue meanwhile.
+/// The callbacks of a consumer. They may block and call the consumer: heartbeats continue
+/// meanwhile.
 pub trait ConsumerContext: ClientContext + Sized {
-    /// Applies a rebalance to the assignment, between [`pre_rebalance`](Self::pre_rebalance) and [`post_rebalance`](Self::post_rebalance).
+    /// Applies a rebalance to the assignment, between [`pre_rebalance`](Self::pre_rebalance) and
+    /// [`post_rebalance`](Self::post_rebalance).
     fn rebalance(
         &self,
         consumer: &BaseConsumer<Self>,
@@ -533,22 +588,26 @@ pub trait ConsumerContext: ClientContext + Sized {
         // This fits both protocols, because an eager rebalance revokes all partitions first.
         let changed = std::collections::BTreeSet::from_iter(partitions.partitions());
         let applied = match change {
-            Rebalance::Assign(added) => consumer.core.change_assignment(|name| changed.contains(name), added),
-            Rebalance::Revoke(_) => {
-                consumer.core.change_assignment(|name| changed.contains(name), &TopicPartitionList::new())
+            Rebalance::Assign(added) => {
+                consumer.core.change_assignment(|name| changed.contains(name), added)
             }
+            Rebalance::Revoke(_) => consumer
+                .core
+                .change_assignment(|name| changed.contains(name), &TopicPartitionList::new()),
             Rebalance::Error(_) => consumer.unassign(),
         };
         self.post_rebalance(consumer, &applied.map_or_else(Rebalance::Error, |()| change));
     }
 
-    /// Runs before the assignment changes. It can commit revoked partitions, and set the start offsets of new ones in the list.
+    /// Runs before the assignment changes. It can commit revoked partitions, and set the start
+    /// offsets of new ones in the list.
     fn pre_rebalance(&self, _consumer: &BaseConsumer<Self>, _rebalance: &Rebalance<'_>) {}
 
     /// Runs after the assignment has changed, and before the first record of a new partition.
     fn post_rebalance(&self, _consumer: &BaseConsumer<Self>, _rebalance: &Rebalance<'_>) {}
 
-    /// Receives the result of each commit. It is an error if any partition has failed, and each element of the list has its own result.
+    /// Receives the result of each commit. It is an error if any partition has failed, and each
+    /// element of the list has its own result.
     fn commit_callback(&self, _result: KafkaResult<()>, _offsets: &TopicPartitionList) {}
 
     /// Has no effect: each event wakes the poll.

@@ -1,6 +1,7 @@
 //! Stores and commits offsets.
 //!
-//! Milena's consumer decides which offsets are stored. The commits start here, including automatic ones, because each has a callback.
+//! Milena's consumer decides which offsets are stored. The commits start here, including automatic
+//! ones, because each has a callback.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,8 +31,9 @@ pub(super) struct FailedPartitions(BTreeMap<TopicPartition, RDKafkaErrorCode>);
 impl FailedPartitions {
     /// A commit succeeds only if all its offsets are committed.
     ///
-    /// A program that keeps revoked partitions in its list gets `AssignmentLost` for each commit, and may have learned to ignore it. So that
-    /// error must not hide another one, which concerns a partition that the member still owns.
+    /// A program that keeps revoked partitions in its list gets `AssignmentLost` for each commit,
+    /// and may have learned to ignore it. So that error must not hide another one, which concerns a
+    /// partition that the member still owns.
     pub(super) fn result(&self) -> KafkaResult<()> {
         let worst = self.0.values().min_by_key(|code| **code == RDKafkaErrorCode::AssignmentLost);
         worst.map_or(Ok(()), |code| Err(KafkaError::ConsumerCommit(*code)))
@@ -48,7 +50,8 @@ impl ConsumerCore {
         self.commits.borrow().numbers.len()
     }
 
-    /// Waits for the results of the commits that were made so far, but not for later ones, because another thread may never stop committing.
+    /// Waits for the results of the commits that were made so far, but not for later ones, because
+    /// another thread may never stop committing.
     pub(super) async fn wait_for_commits(self: &Arc<Self>) {
         self.start_deferred_commits(&mut self.assignment.lock());
         let last = self.commits.borrow().last_number;
@@ -59,7 +62,8 @@ impl ConsumerCore {
             .await;
     }
 
-    /// Stores the offset after a record. Without an origin, the record is one of the last that the partition has returned.
+    /// Stores the offset after a record. Without an origin, the record is one of the last that the
+    /// partition has returned.
     ///
     /// Fails if the partition is not assigned, or was revoked since the record's poll.
     pub(super) fn store(
@@ -72,34 +76,39 @@ impl ConsumerCore {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::Fatal));
         }
         let assignment = self.assignment.lock();
-        // A lost partition stays in the program's assignment until its callback runs. Until then, storing a plain offset succeeds, but the
-        // offset is never committed.
+        // A lost partition stays in the program's assignment until its callback runs. Until then,
+        // storing a plain offset succeeds, but the offset is never committed.
         let is_accepted = assignment.partitions.contains_key(name)
-            && (self.group().store_record(name, offset, origin.unwrap_or_default()) || origin.is_none());
+            && (self.group().store_record(name, offset, origin.unwrap_or_default())
+                || origin.is_none());
         if is_accepted { Ok(()) } else { Err(KafkaError::StoreOffset(RDKafkaErrorCode::State)) }
     }
 
-    /// Returns the stored offsets, including those that were committed before: the coordinator may have different offsets by now.
+    /// Returns the stored offsets, including those that were committed before: the coordinator may
+    /// have different offsets by now.
     pub(super) fn stored_offsets(&self, assignment: &Assignment) -> KafkaResult<RecordOffsets> {
         let stored_of = |name: &TopicPartition| {
             Some((name.clone(), self.group().stored_offset(name, CommitTrigger::Call)?))
         };
         let stored = assignment.partitions.keys().filter_map(stored_of).collect();
-        // Lost partitions have no stored offsets any more, which must not look like a successful commit.
+        // Lost partitions have no stored offsets any more, which must not look like a successful
+        // commit.
         if self.group().has_lost_partitions() && !assignment.partitions.is_empty() {
             return Err(KafkaError::ConsumerCommit(RDKafkaErrorCode::AssignmentLost));
         }
         Ok(stored)
     }
 
-    /// Fails with enable.auto.offset.store, or if no partition is assigned. The list gets the result of each one.
+    /// Fails with enable.auto.offset.store, or if no partition is assigned. The list gets the
+    /// result of each one.
     pub(super) fn store_list(&self, list: &TopicPartitionList) -> KafkaResult<()> {
         if self.stores_automatically {
             return Err(KafkaError::StoreOffset(RDKafkaErrorCode::InvalidArgument));
         }
         let (mut offsets, mut results) = (list.to_commit(), Vec::new());
         list.update(|name, value| {
-            let Some(result) = offsets.remove(name).map(|offset| self.store(name, &offset, None)) else {
+            let Some(result) = offsets.remove(name).map(|offset| self.store(name, &offset, None))
+            else {
                 return;
             };
             value.error = result.as_ref().err().and_then(KafkaError::rdkafka_error_code);
@@ -119,16 +128,21 @@ impl ConsumerCore {
             return;
         }
         let included = assignment.partitions.keys().filter(|name| is_included(name));
-        let changed =
-            included.filter_map(|name| Some((name.clone(), self.group().stored_offset(name, occasion)?)));
+        let changed = included
+            .filter_map(|name| Some((name.clone(), self.group().stored_offset(name, occasion)?)));
         let changed = changed.collect();
         self.commit(assignment, changed);
     }
 
-    /// Like [`commit`](Self::commit), for a caller that does not wait. Above [`COMMITS_MAX`], it only keeps the last offsets.
+    /// Like [`commit`](Self::commit), for a caller that does not wait. Above [`COMMITS_MAX`], it
+    /// only keeps the last offsets.
     ///
     /// Refusing the commit instead could lose the program's last one.
-    pub(super) fn commit_async(self: &Arc<Self>, assignment: &mut Assignment, offsets: RecordOffsets) {
+    pub(super) fn commit_async(
+        self: &Arc<Self>,
+        assignment: &mut Assignment,
+        offsets: RecordOffsets,
+    ) {
         // An offset that is going to be refused must not replace a valid one.
         if self.pending_commits() >= COMMITS_MAX
             && offsets.iter().all(|(name, (_, origin))| self.group().is_current(name, *origin))
@@ -139,8 +153,8 @@ impl ConsumerCore {
         }
     }
 
-    /// Starts a commit. Milena retries it, and keeps the order of the calls. The lock of `assignment` keeps an older offset from overtaking
-    /// a newer one.
+    /// Starts a commit. Milena retries it, and keeps the order of the calls. The lock of
+    /// `assignment` keeps an older offset from overtaking a newer one.
     pub(super) fn commit(
         self: &Arc<Self>,
         assignment: &mut Assignment,
@@ -171,7 +185,8 @@ impl ConsumerCore {
         let result = engines::commit(&self.control, offsets);
         self.runtime.spawn(async move {
             let failed = core.explain_failures(&sent, result.await);
-            let list = TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
+            let list =
+                TopicPartitionList::of(sent.keys().map(|name| (name.clone(), Offset::Invalid)));
             failed.mark(&list);
             core.events.push(ClientEvent::Commit(failed.result(), list.with_committed(&sent)));
             if core.pending_commits() <= COMMITS_MAX {
@@ -182,7 +197,8 @@ impl ConsumerCore {
         })
     }
 
-    /// Logs one reason for each error code, because a reason for each partition could push callbacks out of the queue of events.
+    /// Logs one reason for each error code, because a reason for each partition could push
+    /// callbacks out of the queue of events.
     fn explain_failures(
         &self,
         sent: &OffsetsByPartition,

@@ -22,8 +22,8 @@ use crate::error::{KafkaError, KafkaResult, RDKafkaError, RDKafkaErrorCode};
 use crate::statistics::ConsumerGroup;
 use crate::{Offset, Statistics, TopicPartitionList};
 
-/// If the program has not polled the main queue for a pending rebalance after this many checks, that is reported. The checks take at most
-/// half of max.poll.interval.ms.
+/// If the program has not polled the main queue for a pending rebalance after this many checks,
+/// that is reported. The checks take at most half of max.poll.interval.ms.
 const STALLED_CHECKS: u32 = 2;
 
 pub(super) struct ConsumerCore {
@@ -35,14 +35,16 @@ pub(super) struct ConsumerCore {
     pub(super) events: Arc<EventQueue>,
     pub(super) runtime: Handle,
     pub(super) commits: watch::Sender<PendingCommits>,
-    /// Set when a rebalance callback begins, until the program changes its assignment. As with librdkafka, the next callback waits for that.
+    /// Set when a rebalance callback begins, until the program changes its assignment. As with
+    /// librdkafka, the next callback waits for that.
     pub(super) awaits_assignment_change: AtomicBool,
     pub(super) has_group: bool,
     pub(super) commits_automatically: bool,
     pub(super) stores_automatically: bool,
     /// Whether the program has polled since the last check.
     has_polled: AtomicBool,
-    /// The number of consecutive checks at which a rebalance has waited for a poll of the main queue.
+    /// The number of consecutive checks at which a rebalance has waited for a poll of the main
+    /// queue.
     stalled_checks: AtomicU32,
     /// The member's identity at its last assignment.
     last_membership: Mutex<Option<GroupMetadata>>,
@@ -59,7 +61,9 @@ impl ConsumerCore {
     pub(super) fn start(consumer: &GroupConsumer, client: &NativeClient) -> Arc<Self> {
         let (config, control) = (&client.config, consumer.control());
         let group = engines::group_core(&control);
-        group.convert(Handling::Librdkafka { stores_on_delivery: config.flag("enable.auto.offset.store") });
+        group.convert(Handling::Librdkafka {
+            stores_on_delivery: config.flag("enable.auto.offset.store"),
+        });
         let assignment = Mutex::new(Assignment::new(group.consumer(), config));
         let core = Arc::new(Self {
             control,
@@ -98,8 +102,8 @@ impl ConsumerCore {
 
     /// Returns the identity for the offsets in a transaction.
     ///
-    /// The coordinator accepts such offsets without a generation from any consumer. So a former member keeps sending its old generation,
-    /// which makes the coordinator reject its offsets.
+    /// The coordinator accepts such offsets without a generation from any consumer. So a former
+    /// member keeps sending its old generation, which makes the coordinator reject its offsets.
     pub(super) fn group_metadata(&self) -> GroupMetadata {
         let current = self.control.group_metadata();
         if current.generation < 0 && self.is_managed() {
@@ -123,13 +127,15 @@ impl ConsumerCore {
         if self.has_group { Ok(()) } else { Err(RDKafkaErrorCode::UnknownGroup) }
     }
 
-    /// Restarts max.poll.interval.ms, and lets a rebalance continue. It is too slow to be called for each record.
+    /// Restarts max.poll.interval.ms, and lets a rebalance continue. It is too slow to be called
+    /// for each record.
     pub(super) fn note_poll(&self) {
         self.group().begin_poll(None);
         self.group().end_poll(engines::now(&self.control));
     }
 
-    /// Notes the recent polls. Wakes the polls that are waiting, so that they count at the next check.
+    /// Notes the recent polls. Wakes the polls that are waiting, so that they count at the next
+    /// check.
     fn check_polls(&self) {
         if self.has_polled.swap(false, Ordering::Relaxed) {
             self.note_poll();
@@ -143,7 +149,8 @@ impl ConsumerCore {
         self.assignment.lock().wake_partition_queues();
     }
 
-    /// Returns whether a rebalance has waited long for a poll of the main queue. If so, the count begins again.
+    /// Returns whether a rebalance has waited long for a poll of the main queue. If so, the count
+    /// begins again.
     pub(super) fn take_stalled_rebalance(&self) -> bool {
         self.stalled_checks.load(Ordering::Relaxed) >= STALLED_CHECKS
             && self.stalled_checks.swap(0, Ordering::Relaxed) >= STALLED_CHECKS
@@ -172,7 +179,8 @@ impl ConsumerCore {
         }
     }
 
-    /// Returns the next rebalance or error of the group. If there is none, the main queue is woken when one occurs.
+    /// Returns the next rebalance or error of the group. If there is none, the main queue is woken
+    /// when one occurs.
     pub(super) fn group_event(&self) -> Option<GroupEvent> {
         self.stalled_checks.store(0, Ordering::Relaxed);
         let waker = Waker::from(Arc::clone(&self.events.notifier));
@@ -186,11 +194,14 @@ impl ConsumerCore {
         let mut reported = BTreeSet::new();
 
         loop {
-            let (changed, view) = (self.group().consumer().metadata().listen(), self.metadata.view());
+            let (changed, view) =
+                (self.group().consumer().metadata().listen(), self.metadata.view());
             let is_missing = |topic: &&String| {
-                view.topic_errors.get(topic.as_str()) == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+                view.topic_errors.get(topic.as_str())
+                    == Some(&ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
             };
-            let missing: BTreeSet<_> = self.subscription.lock().iter().filter(is_missing).cloned().collect();
+            let missing: BTreeSet<_> =
+                self.subscription.lock().iter().filter(is_missing).cloned().collect();
             for topic in missing.difference(&reported) {
                 self.events.push(ClientEvent::Failure(RDKafkaError::new(
                     RDKafkaErrorCode::UnknownTopicOrPartition,
@@ -211,9 +222,13 @@ impl ConsumerCore {
         self.is_managed() || !self.assignment.lock().partitions.is_empty()
     }
 
-    /// With `revokes_all`, the member first gives up its partitions, even if the topics stay the same. Programs use that to return to
-    /// their committed offsets.
-    pub(super) fn subscribe(self: &Arc<Self>, topics: &[&str], revokes_all: bool) -> KafkaResult<()> {
+    /// With `revokes_all`, the member first gives up its partitions, even if the topics stay the
+    /// same. Programs use that to return to their committed offsets.
+    pub(super) fn subscribe(
+        self: &Arc<Self>,
+        topics: &[&str],
+        revokes_all: bool,
+    ) -> KafkaResult<()> {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let selection = selection_of(topics).map_err(KafkaError::Subscription)?;
         // While a revocation is open, only the program may unassign.
@@ -241,13 +256,18 @@ impl ConsumerCore {
 
     pub(super) fn assignment(&self) -> TopicPartitionList {
         TopicPartitionList::of(
-            self.assignment.lock().partitions.iter().map(|(name, (start, _))| (name.clone(), *start)),
+            self.assignment
+                .lock()
+                .partitions
+                .iter()
+                .map(|(name, (start, _))| (name.clone(), *start)),
         )
     }
 
     /// Removes partitions after their last auto-commit, and then adds others.
     ///
-    /// In a group, Milena's consumer has all partitions of the member. Those that the program has not assigned stay paused there.
+    /// In a group, Milena's consumer has all partitions of the member. Those that the program has
+    /// not assigned stay paused there.
     pub(super) fn change_assignment(
         self: &Arc<Self>,
         is_removed: impl Fn(&TopicPartition) -> bool,
@@ -256,7 +276,10 @@ impl ConsumerCore {
         self.check_group().map_err(|code| KafkaError::Subscription(code.description()))?;
         let (is_managed, core) = (self.is_managed(), self.group().consumer());
         let assignment = &mut *self.assignment.lock();
-        if added.partitions().any(|name| assignment.partitions.contains_key(name) && !is_removed(name)) {
+        if added
+            .partitions()
+            .any(|name| assignment.partitions.contains_key(name) && !is_removed(name))
+        {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Conflict.c_name()));
         }
         if self.awaits_assignment_change.swap(false, Ordering::AcqRel) {
@@ -299,7 +322,8 @@ impl ConsumerCore {
         let mut statistics = client.statistics(&self.metadata, &metrics);
         let assignment = self.assignment.lock();
         assignment.describe(&mut statistics);
-        let join_state = match (self.group().is_member(), self.control.group_metadata().generation) {
+        let join_state = match (self.group().is_member(), self.control.group_metadata().generation)
+        {
             (false, _) => "init",
             (true, ..=0) => "wait-join",
             (true, _) => "steady",
@@ -308,7 +332,8 @@ impl ConsumerCore {
         statistics.cgrp = self.has_group.then(|| ConsumerGroup {
             state: if is_up { "up" } else { "query-coord" }.to_owned(),
             join_state: join_state.to_owned(),
-            rebalance_age: (metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0).max(0.0) * 1e3) as i64,
+            rebalance_age: (metrics.get("last-rebalance-seconds-ago").unwrap_or(0.0).max(0.0) * 1e3)
+                as i64,
             rebalance_cnt: metrics.get("rebalance-total").unwrap_or(0.0) as i64,
             assignment_size: assignment.partitions.len() as i32,
             ..Default::default()

@@ -1,7 +1,8 @@
 //! The consumers.
 //!
-//! Start with [`BaseConsumer`]: its polls run the callbacks of a [`ConsumerContext`]. Below it, a `ConsumerCore` has the subscription and the
-//! program's `Assignment`. The unread records and all offsets are in Milena's consumer, from which each `FetchQueue` reads like a stream.
+//! Start with [`BaseConsumer`]: its polls run the callbacks of a [`ConsumerContext`]. Below it, a
+//! `ConsumerCore` has the subscription and the program's `Assignment`. The unread records and all
+//! offsets are in Milena's consumer, from which each `FetchQueue` reads like a stream.
 
 mod assignment;
 pub mod base_consumer;

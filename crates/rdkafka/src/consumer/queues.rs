@@ -1,7 +1,7 @@
 //! [`FetchQueue`]: the main queue or a partition queue of a consumer.
 //!
-//! A queue only decodes the fetch that it is reading. Milena's consumer keeps that fetch, and takes the rest back at a seek, a pause or a
-//! revocation, from whichever thread these come.
+//! A queue only decodes the fetch that it is reading. Milena's consumer keeps that fetch, and takes
+//! the rest back at a seek, a pause or a revocation, from whichever thread these come.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -44,7 +44,10 @@ pub(super) struct FetchDecoder {
 
 impl FetchDecoder {
     pub(super) fn new(fetched: FetchedBatches, totals: Arc<ReadTotals>) -> Self {
-        Self { current: Some((FetchedRecords::new(fetched), totals)), recent_time: RecentTime::default() }
+        Self {
+            current: Some((FetchedRecords::new(fetched), totals)),
+            recent_time: RecentTime::default(),
+        }
     }
 
     /// Delivers the next record. None if the queue needs another fetch.
@@ -104,9 +107,11 @@ impl RecentTime {
 
 /// Converts librdkafka's limits for the queues into one for the unread bytes in Milena's consumer.
 pub(super) struct UnreadLimit {
-    /// Half of queued.max.messages.kbytes. The other half is for the fetches that are being read or received.
+    /// Half of queued.max.messages.kbytes. The other half is for the fetches that are being read or
+    /// received.
     max_bytes: usize,
-    /// queued.min.messages, if the program has set it. It is converted with the average size of the fetched records.
+    /// queued.min.messages, if the program has set it. It is converted with the average size of the
+    /// fetched records.
     records: Option<f64>,
     /// max.partition.fetch.bytes. A lower limit for the records would only make the fetches small.
     min_bytes: usize,
@@ -118,7 +123,9 @@ impl UnreadLimit {
     pub(super) fn new(config: &NativeClientConfig) -> Self {
         Self {
             max_bytes: config.number("queued.max.messages.kbytes") * 1024 / 2,
-            records: config.given("queued.min.messages").map(|_| config.number("queued.min.messages") as f64),
+            records: config
+                .given("queued.min.messages")
+                .map(|_| config.number("queued.min.messages") as f64),
             min_bytes: config.number("max.partition.fetch.bytes"),
             fetched_bytes: 0.0,
             fetched_records: 0.0,

@@ -59,7 +59,8 @@ impl<C: ConsumerContext + 'static, R> FromClientConfigAndContext<C> for StreamCo
 }
 
 impl<C: ConsumerContext, R> StreamConsumer<C, R> {
-    /// Returns the records as a stream. If there are several streams, each record goes to one of them.
+    /// Returns the records as a stream. If there are several streams, each record goes to one of
+    /// them.
     pub fn stream(&self) -> MessageStream<'_, C> {
         MessageStream { consumer: &self.0, queue: &self.0.core.main_queue }
     }

@@ -54,7 +54,9 @@ impl RDKafkaErrorCode {
             Self::PurgeQueue => "PurgedInQueue".to_owned(),
             Self::OperationTimedOut => "TimedOut".to_owned(),
             Self::State => "ErroneousState".to_owned(),
-            code if code as i32 >= -1 => return format!("Broker: {}", ErrorCode(code as i16).message()),
+            code if code as i32 >= -1 => {
+                return format!("Broker: {}", ErrorCode(code as i16).message());
+            }
             code => format!("{code:?}"),
         };
         let mut text = "Local: ".to_owned();

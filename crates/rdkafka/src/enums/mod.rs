@@ -1,6 +1,10 @@
 //! The enums that rdkafka takes from `rdkafka-sys`.
 
-#![allow(missing_docs, non_camel_case_types, reason = "the variants are constants of Kafka and librdkafka")]
+#![allow(
+    missing_docs,
+    non_camel_case_types,
+    reason = "the variants are constants of Kafka and librdkafka"
+)]
 
 mod error_code;
 

@@ -28,7 +28,10 @@ pub trait Headers {
     fn try_get(&self, index: usize) -> Option<Header<'_, &[u8]>>;
 
     /// Like [`try_get`](Self::try_get), and converts the value.
-    fn try_get_as<V: FromBytes + ?Sized>(&self, index: usize) -> Option<Result<Header<'_, &V>, V::Error>> {
+    fn try_get_as<V: FromBytes + ?Sized>(
+        &self,
+        index: usize,
+    ) -> Option<Result<Header<'_, &V>, V::Error>> {
         self.try_get(index).map(view)
     }
 
@@ -105,7 +108,10 @@ impl OwnedHeaders {
 
     /// Creates an empty list with room for this many headers.
     pub fn new_with_capacity(capacity: usize) -> Self {
-        Self(Box::new(BorrowedHeaders { spans: Vec::with_capacity(capacity), ..Default::default() }))
+        Self(Box::new(BorrowedHeaders {
+            spans: Vec::with_capacity(capacity),
+            ..Default::default()
+        }))
     }
 
     /// Adds a header at the end.
@@ -129,7 +135,10 @@ impl OwnedHeaders {
 
     pub(super) fn decode(headers: &milena::record::Headers) -> Self {
         headers.iter().fold(Self::new_with_capacity(headers.len()), |all, header| {
-            all.insert(Header { key: &header.key.to_string_lossy(), value: header.value.as_deref() })
+            all.insert(Header {
+                key: &header.key.to_string_lossy(),
+                value: header.value.as_deref(),
+            })
         })
     }
 }

@@ -1,6 +1,9 @@
 //! Records that were consumed or delivered.
 
-#![allow(unsafe_code, reason = "`payload_mut` is unsafe in rdkafka's trait, but has no unsafe code here")]
+#![allow(
+    unsafe_code,
+    reason = "`payload_mut` is unsafe in rdkafka's trait, but has no unsafe code here"
+)]
 
 mod conversions;
 mod headers;

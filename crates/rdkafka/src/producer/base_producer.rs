@@ -20,8 +20,8 @@ pub use super::records::BaseRecord;
 use super::retained::DeliveryReport;
 use super::sent::REPORTS_MAX;
 use super::{
-    DefaultProducerContext, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer, ProducerContext,
-    PurgeConfig,
+    DefaultProducerContext, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer,
+    ProducerContext, PurgeConfig,
 };
 use crate::client::Client;
 use crate::config::{FromClientConfig, FromClientConfigAndContext};
@@ -33,18 +33,21 @@ use crate::notifier::{Notifier, block_on};
 use crate::util::Timeout;
 use crate::{ClientConfig, IntoOpaque};
 
-/// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to end, and programs rely on that. This
-/// timeout is shorter than the minimum wait for metadata, so that a record without a broker is purged and does not time out.
+/// How long a dropped [`ThreadedProducer`] waits for its records. rdkafka's thread takes 100 ms to
+/// end, and programs rely on that. This timeout is shorter than the minimum wait for metadata, so
+/// that a record without a broker is purged and does not time out.
 const DROP_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
 
-/// A producer whose callbacks run in [`poll`](Self::poll). Dropping it fails the records that are not delivered.
+/// A producer whose callbacks run in [`poll`](Self::poll). Dropping it fails the records that are
+/// not delivered.
 pub struct BaseProducer<
     C: ProducerContext<Part> = DefaultProducerContext,
     Part: Partitioner = NoCustomPartitioner,
 > {
     pub(super) client: Client<C>,
     pub(super) queue: Arc<ProduceQueue>,
-    /// The thread that runs the callbacks holds this lock, so that they keep their order. No thread waits for it.
+    /// The thread that runs the callbacks holds this lock, so that they keep their order. No thread
+    /// waits for it.
     reports: Mutex<Vec<DeliveryReport>>,
     reports_successes: bool,
     partitioner: PhantomData<fn() -> Part>,
@@ -52,7 +55,9 @@ pub struct BaseProducer<
 
 impl<C: ProducerContext<Part>, Part: Partitioner> fmt::Debug for BaseProducer<C, Part> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BaseProducer").field("native_ptr", &self.client.native_ptr()).finish_non_exhaustive()
+        f.debug_struct("BaseProducer")
+            .field("native_ptr", &self.client.native_ptr())
+            .finish_non_exhaustive()
     }
 }
 
@@ -62,18 +67,34 @@ impl FromClientConfig for BaseProducer {
     }
 }
 
-impl<C: ProducerContext<Part>, Part: Partitioner> FromClientConfigAndContext<C> for BaseProducer<C, Part> {
+impl<C: ProducerContext<Part>, Part: Partitioner> FromClientConfigAndContext<C>
+    for BaseProducer<C, Part>
+{
     fn from_config_and_context(config: &ClientConfig, context: C) -> KafkaResult<Self> {
-        let client =
-            Client::new(config, config.create_native_config()?, RDKafkaType::RD_KAFKA_PRODUCER, context)?;
-        let queue = ProduceQueue::start(&client.native, client.context().get_custom_partitioner().is_some())?;
+        let client = Client::new(
+            config,
+            config.create_native_config()?,
+            RDKafkaType::RD_KAFKA_PRODUCER,
+            context,
+        )?;
+        let queue = ProduceQueue::start(
+            &client.native,
+            client.context().get_custom_partitioner().is_some(),
+        )?;
         let reports_successes = !client.native.config.flag("delivery.report.only.error");
-        Ok(Self { client, queue, reports: Mutex::default(), reports_successes, partitioner: PhantomData })
+        Ok(Self {
+            client,
+            queue,
+            reports: Mutex::default(),
+            reports_successes,
+            partitioner: PhantomData,
+        })
     }
 }
 
 impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
-    /// Queues a record without waiting. After an error, such as `QueueFull`, the caller gets the record back.
+    /// Queues a record without waiting. After an error, such as `QueueFull`, the caller gets the
+    /// record back.
     pub fn send<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
         &self,
         record: BaseRecord<'a, K, P, C::DeliveryOpaque>,
@@ -90,15 +111,19 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
             ..Record::to(given.topic)
         };
         let opaque = opaque.into_ptr();
-        let queued =
-            self.with_partitioner(|custom| self.queue.push(record, &mut given.headers, opaque, custom));
+        let queued = self
+            .with_partitioner(|custom| self.queue.push(record, &mut given.headers, opaque, custom));
         // SAFETY: the queue has not taken the pointer.
         queued.map_err(|code| {
-            (KafkaError::MessageProduction(code), given.with_opaque(unsafe { IntoOpaque::from_ptr(opaque) }))
+            (
+                KafkaError::MessageProduction(code),
+                given.with_opaque(unsafe { IntoOpaque::from_ptr(opaque) }),
+            )
         })
     }
 
-    /// Runs callbacks until the timeout has passed. Without a timeout, returns after the first ones.
+    /// Runs callbacks until the timeout has passed. Without a timeout, returns after the first
+    /// ones.
     pub fn poll<T: Into<Timeout>>(&self, timeout: T) {
         match timeout.into() {
             _ if self.client.is_forked() => {}
@@ -116,7 +141,9 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
     }
 
     fn with_partitioner<T>(&self, call: impl FnOnce(CustomPartitioner<'_>) -> T) -> T {
-        let Some(custom) = self.client.context().get_custom_partitioner() else { return call(None) };
+        let Some(custom) = self.client.context().get_custom_partitioner() else {
+            return call(None);
+        };
         call(Some(&|topic: &TopicInfo, key: Option<&[u8]>| {
             custom.partition(&topic.name, key, topic.partitions.len() as i32, |id| {
                 topic.available.contains(&id)
@@ -136,17 +163,20 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
                 self.queue.release_held(custom);
             }
         });
-        // Callbacks and other threads may send more records meanwhile. Without this limit, a poll or a flush could run forever.
+        // Callbacks and other threads may send more records meanwhile. Without this limit, a poll
+        // or a flush could run forever.
         let mut reports_left = self.queue.unreported();
         let (mut has_run, mut has_more) = (false, true);
         while has_more {
             self.queue.take_reports(&mut reports);
-            let events = self.client.handle_events(|| self.queue.statistics(&self.client.native)).count();
+            let events =
+                self.client.handle_events(|| self.queue.statistics(&self.client.native)).count();
             has_run |= events > 0 || !reports.is_empty();
             has_more = reports.len() >= REPORTS_MAX;
             reports_left = reports_left.saturating_sub(reports.len());
             if has_more && reports_left == 0 {
-                // Notify the next poll, because nothing else will announce the results that are left in the queue.
+                // Notify the next poll, because nothing else will announce the results that are
+                // left in the queue.
                 self.polls().notify();
                 has_more = false;
             }
@@ -160,7 +190,8 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
         }
         self.queue.end_reports();
         drop(reports);
-        // A thread that was woken in the meantime could not get the lock and has gone back to waiting, so wake it again.
+        // A thread that was woken in the meantime could not get the lock and has gone back to
+        // waiting, so wake it again.
         if self.polls().is_notified() {
             self.polls().notify();
         }
@@ -180,7 +211,12 @@ impl<C: ProducerContext<Part>, Part: Partitioner> BaseProducer<C, Part> {
     }
 
     fn transactions(&self) -> KafkaResult<&Arc<TransactionHandle>> {
-        self.client.native.events.process.check().map_err(|error| KafkaError::Transaction(error.into()))?;
+        self.client
+            .native
+            .events
+            .process
+            .check()
+            .map_err(|error| KafkaError::Transaction(error.into()))?;
         self.queue.core().transactions().ok_or_else(|| {
             KafkaError::Transaction(RDKafkaError::new(
                 RDKafkaErrorCode::NotConfigured,
@@ -260,7 +296,10 @@ impl<C: ProducerContext<Part>, Part: Partitioner> Drop for BaseProducer<C, Part>
 ///
 /// Dropping the last clone fails the records that are not delivered within 150 ms.
 #[must_use = "dropping the producer fails its records"]
-pub struct ThreadedProducer<C: ProducerContext<Part> + 'static, Part: Partitioner = NoCustomPartitioner> {
+pub struct ThreadedProducer<
+    C: ProducerContext<Part> + 'static,
+    Part: Partitioner = NoCustomPartitioner,
+> {
     thread: Arc<CallbackThread>,
     pub(super) base: Arc<BaseProducer<C, Part>>,
 }
@@ -281,7 +320,9 @@ impl Drop for CallbackThread {
         self.is_stopped.store(true, Ordering::SeqCst);
         self.polls.notify();
         // Do not join our own thread, which would happen if a callback drops the last clone.
-        if let Some(handle) = self.handle.take_if(|handle| handle.thread().id() != thread::current().id()) {
+        if let Some(handle) =
+            self.handle.take_if(|handle| handle.thread().id() != thread::current().id())
+        {
             _ = handle.join();
         }
     }

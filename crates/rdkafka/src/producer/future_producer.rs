@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 
 pub use super::records::FutureRecord;
 use super::{
-    BaseProducer, DeliveryResult, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer, ProducerContext,
-    ThreadedProducer,
+    BaseProducer, DeliveryResult, NoCustomPartitioner, PARTITION_UA, Partitioner, Producer,
+    ProducerContext, ThreadedProducer,
 };
 use crate::client::{Client, DefaultClientContext, OAuthToken};
 use crate::config::{FromClientConfig, FromClientConfigAndContext, RDKafkaLogLevel};
@@ -139,7 +139,12 @@ impl<C: ClientContext, Part: Partitioner> ProducerContext<Part> for FutureProduc
 
 /// [`FutureProducer`] with the result type `D`, which depends on the version of rdkafka.
 #[must_use = "dropping the producer fails its records"]
-pub struct FutureProducerOf<D, C: ClientContext + 'static, R, Part: Partitioner = NoCustomPartitioner> {
+pub struct FutureProducerOf<
+    D,
+    C: ClientContext + 'static,
+    R,
+    Part: Partitioner = NoCustomPartitioner,
+> {
     threaded: ThreadedProducer<FutureProducerContext<C>, Part>,
     types: PhantomData<fn() -> (D, R)>,
 }
@@ -168,7 +173,8 @@ impl<D, C: ClientContext, R> FromClientConfigAndContext<C> for FutureProducerOf<
 }
 
 impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
-    /// Sends a record, and waits for its result. If the queue is full, waits for room for at most `queue_timeout`.
+    /// Sends a record, and waits for its result. If the queue is full, waits for room for at most
+    /// `queue_timeout`.
     pub async fn send<K: ToBytes + ?Sized, P: ToBytes + ?Sized, T: Into<Timeout>>(
         &self,
         mut record: FutureRecord<'_, K, P>,
@@ -176,13 +182,14 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
     ) -> Result<D, (KafkaError, OwnedMessage)> {
         let (timeout, mut timer) = (queue_timeout.into().duration(), None);
         let BaseProducer { client, queue, .. } = &*self.threaded.base;
-        let mut attempt = || match self.send_result(std::mem::replace(&mut record, FutureRecord::to(""))) {
-            Ok(delivery) => Some(Ok(delivery)),
-            Err((error, returned)) => {
-                record = returned;
-                (error != QUEUE_FULL || timeout.is_zero()).then_some(Err(error))
-            }
-        };
+        let mut attempt =
+            || match self.send_result(std::mem::replace(&mut record, FutureRecord::to(""))) {
+                Ok(delivery) => Some(Ok(delivery)),
+                Err((error, returned)) => {
+                    record = returned;
+                    (error != QUEUE_FULL || timeout.is_zero()).then_some(Err(error))
+                }
+            };
         let delivery = poll_fn(|cx| {
             let queued = queue.room.poll(cx, &mut attempt);
             if queued.is_ready() {
@@ -199,7 +206,8 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
         poll_fn(|cx| delivery.poll_result(cx)).await
     }
 
-    /// Queues a record without waiting. After an error, such as `QueueFull`, the caller gets the record back.
+    /// Queues a record without waiting. After an error, such as `QueueFull`, the caller gets the
+    /// record back.
     pub fn send_result<'a, K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
         &self,
         record: FutureRecord<'a, K, P>,
@@ -217,9 +225,11 @@ impl<D: From<Delivery>, C: ClientContext, R> FutureProducerOf<D, C, R> {
     }
 }
 
-fn to_message<K: ToBytes + ?Sized, P: ToBytes + ?Sized>(record: FutureRecord<'_, K, P>) -> OwnedMessage {
-    let [payload, key] =
-        [record.payload.map(P::to_bytes), record.key.map(K::to_bytes)].map(|bytes| bytes.map(Vec::from));
+fn to_message<K: ToBytes + ?Sized, P: ToBytes + ?Sized>(
+    record: FutureRecord<'_, K, P>,
+) -> OwnedMessage {
+    let [payload, key] = [record.payload.map(P::to_bytes), record.key.map(K::to_bytes)]
+        .map(|bytes| bytes.map(Vec::from));
     let timestamp = record.timestamp.map_or(Timestamp::NotAvailable, Timestamp::from);
     OwnedMessage::new(
         payload,

@@ -41,10 +41,15 @@ pub trait ProducerContext<Part: Partitioner = NoCustomPartitioner>: ClientContex
 
 /// Chooses the partitions of records.
 pub trait Partitioner {
-    /// Returns a partition below `count`. It must not call the producer. Records without a key come here only with
-    /// sticky.partitioning.linger.ms=0.
-    fn partition(&self, topic: &str, key: Option<&[u8]>, count: i32, has_leader: impl Fn(i32) -> bool)
-    -> i32;
+    /// Returns a partition below `count`. It must not call the producer. Records without a key come
+    /// here only with sticky.partitioning.linger.ms=0.
+    fn partition(
+        &self,
+        topic: &str,
+        key: Option<&[u8]>,
+        count: i32,
+        has_leader: impl Fn(i32) -> bool,
+    ) -> i32;
 }
 
 /// The type parameter of a context without a partitioner.
@@ -64,10 +69,13 @@ impl ProducerContext for DefaultProducerContext {
 }
 
 /// The calls that all producers have. Those with a timeout block.
-pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Partitioner = NoCustomPartitioner>
+pub trait Producer<
+    C: ProducerContext<Part> = DefaultProducerContext,
+    Part: Partitioner = NoCustomPartitioner,
+>
 {
-    /// Returns the producer that does the work. If the application implements this trait for its own type, it overrides all the other
-    /// methods instead.
+    /// Returns the producer that does the work. If the application implements this trait for its
+    /// own type, it overrides all the other methods instead.
     #[doc(hidden)]
     fn base_producer(&self) -> &BaseProducer<C, Part> {
         panic!("a `Producer` of the program must implement all methods")
@@ -107,10 +115,12 @@ pub trait Producer<C: ProducerContext<Part> = DefaultProducerContext, Part: Part
         self.base_producer().queue.purge(what);
     }
 
-    /// Fences earlier producers with this transactional.id. Call it once, before the first transaction.
+    /// Fences earlier producers with this transactional.id. Call it once, before the first
+    /// transaction.
     fn init_transactions<T: Into<Timeout>>(&self, timeout: T) -> KafkaResult<()> {
-        self.base_producer()
-            .transact(timeout.into().deadline(), async |transactions| transactions.init(false).await)
+        self.base_producer().transact(timeout.into().deadline(), async |transactions| {
+            transactions.init(false).await
+        })
     }
 
     /// Begins a transaction.

@@ -1,6 +1,7 @@
 //! [`ProduceQueue`]: all records from `send` to their callback, within the limits of the producer.
 //!
-//! rdkafka's `send` never waits. So a record is held here while Milena's producer cannot take it, usually for lack of metadata.
+//! rdkafka's `send` never waits. So a record is held here while Milena's producer cannot take it,
+//! usually for lack of metadata.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ffi::c_void;
@@ -29,7 +30,8 @@ use crate::notifier::Notifier;
 /// How often held records are tried again and checked for their timeout, if no metadata arrives.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The least time for which a record waits for metadata. librdkafka checks timeouts only once a second, and programs rely on that.
+/// The least time for which a record waits for metadata. librdkafka checks timeouts only once a
+/// second, and programs rely on that.
 const HOLD_MIN: Duration = Duration::from_millis(250);
 
 /// The partitioner of the context, if it has one.
@@ -102,7 +104,9 @@ impl ProduceQueue {
     pub(super) fn start(client: &NativeClient, has_partitioner: bool) -> KafkaResult<Arc<Self>> {
         let config = &client.config;
         let queue = Arc::new(Self {
-            producer: config.start_producer(client.cluster.clone()).map_err(KafkaError::creation)?,
+            producer: config
+                .start_producer(client.cluster.clone())
+                .map_err(KafkaError::creation)?,
             limits: QueueLimits {
                 records: config.number("queue.buffering.max.messages"),
                 memory: config.number("queue.buffering.max.kbytes").saturating_mul(1024),
@@ -138,7 +142,8 @@ impl ProduceQueue {
         opaque: *mut c_void,
         custom: CustomPartitioner<'_>,
     ) -> Result<(), RDKafkaErrorCode> {
-        let (size, now) = (size_of_record(&record, headers.as_ref()), crate::util::current_time_millis());
+        let (size, now) =
+            (size_of_record(&record, headers.as_ref()), crate::util::current_time_millis());
         record.timestamp = record.timestamp.filter(|millis| *millis > 0).or(Some(now));
         let state = &mut *self.state.lock();
         self.admit(state, size)?;
@@ -154,10 +159,11 @@ impl ProduceQueue {
         if let Some((partition, delivery)) = appended {
             state.sent.push(partition, delivery, &self.polls, retain);
         } else {
-            let HeldRecords { records, block } = state.held.entry(record.topic.into()).or_insert_with(|| {
-                self.holding.notify();
-                HeldRecords::default()
-            });
+            let HeldRecords { records, block } =
+                state.held.entry(record.topic.into()).or_insert_with(|| {
+                    self.holding.notify();
+                    HeldRecords::default()
+                });
             records.push_back(HeldRecord {
                 partition: record.partition,
                 held_at: Instant::now(),
@@ -173,7 +179,9 @@ impl ProduceQueue {
         if self.events.fatal.get().is_some() {
             return Err(RDKafkaErrorCode::Fatal);
         }
-        if let Some(Err(error)) = self.core().transactions().map(|transactions| transactions.check_open()) {
+        if let Some(Err(error)) =
+            self.core().transactions().map(|transactions| transactions.check_open())
+        {
             self.events.explain(milena::Error::from(error));
             return Err(RDKafkaErrorCode::State);
         }
@@ -190,7 +198,8 @@ impl ProduceQueue {
 
     /// Passes a record to Milena's producer. Returns None if it must be held.
     ///
-    /// Stores the choice of the context's partitioner in `record`, so that the next attempt does not ask again.
+    /// Stores the choice of the context's partitioner in `record`, so that the next attempt does
+    /// not ask again.
     fn append(
         &self,
         state: &mut QueuedRecords,
@@ -223,23 +232,34 @@ impl ProduceQueue {
             (None, _) => self.sticky_partition(topic, record, now),
         };
         let headers = headers.map_or_else(Vec::new, |all| {
-            all.iter().map(|header| milena::record::Header { key: header.key, value: header.value }).collect()
+            all.iter()
+                .map(|header| milena::record::Header { key: header.key, value: header.value })
+                .collect()
         });
-        match engines::try_send(&self.producer, Record { partition, headers: &headers, ..*record }, age) {
+        match engines::try_send(
+            &self.producer,
+            Record { partition, headers: &headers, ..*record },
+            age,
+        ) {
             Ok(delivery) => {
                 let index = delivery.partition();
-                let id = topic
-                    .partitions
-                    .entry(index)
-                    .or_insert_with(|| state.sent.add_partition(TopicPartition::new(record.topic, index)));
+                let id = topic.partitions.entry(index).or_insert_with(|| {
+                    state.sent.add_partition(TopicPartition::new(record.topic, index))
+                });
                 Ok(Some((*id, delivery)))
             }
             Err(error) => hold_or_fail(error),
         }
     }
 
-    /// Returns the partition of a record whose key does not decide. It changes after a time, not after a size as in Kafka.
-    fn sticky_partition(&self, topic: &mut ProducedTopic, record: &Record<'_>, now: i64) -> Option<i32> {
+    /// Returns the partition of a record whose key does not decide. It changes after a time, not
+    /// after a size as in Kafka.
+    fn sticky_partition(
+        &self,
+        topic: &mut ProducedTopic,
+        record: &Record<'_>,
+        now: i64,
+    ) -> Option<i32> {
         use KeyPartitioner::{ConsistentRandom, Fnv1aRandom, Murmur2Random, Random};
         if !matches!(
             (self.core().config().key_partitioner, record.key),
@@ -247,7 +267,10 @@ impl ProduceQueue {
         ) {
             return None;
         }
-        if topic.sticky.is_none_or(|(_, chosen_at)| now.abs_diff(chosen_at) >= self.limits.sticky_millis) {
+        if topic
+            .sticky
+            .is_none_or(|(_, chosen_at)| now.abs_diff(chosen_at) >= self.limits.sticky_millis)
+        {
             let view = self.core().metadata().view();
             topic.sticky =
                 Some((*view.cluster.topic(record.topic)?.available.choose(&mut rand::rng())?, now));
@@ -257,9 +280,13 @@ impl ProduceQueue {
 
     async fn retry_held(self: Arc<Self>, has_partitioner: bool) {
         loop {
-            poll_fn(|cx| self.holding.poll(cx, || (!self.state.lock().held.is_empty()).then_some(()))).await;
+            poll_fn(|cx| {
+                self.holding.poll(cx, || (!self.state.lock().held.is_empty()).then_some(()))
+            })
+            .await;
             let changed = self.core().metadata().listen();
-            // The context need not be `'static`, so only the program's polls can call its partitioner.
+            // The context need not be `'static`, so only the program's polls can call its
+            // partitioner.
             if has_partitioner {
                 self.polls.wake_by_ref();
             } else {
@@ -329,7 +356,8 @@ impl ProduceQueue {
         ))
     }
 
-    /// Sets whether `push` refuses records because their transaction ends. It waits for a `push` of another thread.
+    /// Sets whether `push` refuses records because their transaction ends. It waits for a `push` of
+    /// another thread.
     pub(super) fn set_transaction_ending(&self, is_ending: bool) {
         self.state.lock().is_transaction_ending = is_ending;
     }
@@ -346,7 +374,8 @@ impl ProduceQueue {
         }
     }
 
-    /// Fills the empty `reports` with records that have a result. The reports of the previous call then count as reported.
+    /// Fills the empty `reports` with records that have a result. The reports of the previous call
+    /// then count as reported.
     pub(super) fn take_reports(&self, reports: &mut Vec<DeliveryReport>) {
         let mut state = self.state.lock();
         reports.append(&mut state.failed);
@@ -372,7 +401,9 @@ impl ProduceQueue {
             for (topic, held) in std::mem::take(&mut state.held) {
                 self.fail_transaction("records were purged");
                 state.failed.extend(
-                    held.records.into_iter().map(|held| held.fail(&topic, RDKafkaErrorCode::PurgeQueue)),
+                    held.records
+                        .into_iter()
+                        .map(|held| held.fail(&topic, RDKafkaErrorCode::PurgeQueue)),
                 );
             }
             self.core().accumulator().purge();
@@ -385,15 +416,17 @@ impl ProduceQueue {
 
     /// Closes Milena's producer in the background. Only the abort of a transaction takes time.
     pub(super) fn close(&self) {
-        let timeout = self.core().transactions().map_or(Duration::ZERO, |_| crate::background::CLOSE_TIMEOUT);
+        let timeout =
+            self.core().transactions().map_or(Duration::ZERO, |_| crate::background::CLOSE_TIMEOUT);
         crate::notifier::block_on(Some(Instant::now()), self.producer.close(timeout));
     }
 
     pub(super) fn statistics(&self, client: &NativeClient) -> Statistics {
         let mut statistics = client.statistics(&self.producer.metadata(), &self.producer.metrics());
         statistics.eos = self.core().config().idempotence.then(|| {
-            client
-                .idempotence(self.core().transactions().map(|transactions| transactions.check_open().is_ok()))
+            client.idempotence(
+                self.core().transactions().map(|transactions| transactions.check_open().is_ok()),
+            )
         });
         let state = self.state.lock();
         state.sent.describe(&mut statistics);

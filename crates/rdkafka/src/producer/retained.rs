@@ -28,7 +28,8 @@ pub(super) struct RetainedRecord {
 }
 
 impl RetainedRecord {
-    /// Copies a record into the current block of its queue. Blocks grow with the number of `queued` records.
+    /// Copies a record into the current block of its queue. Blocks grow with the number of `queued`
+    /// records.
     pub(super) fn new(
         record: &Record<'_>,
         headers: Option<OwnedHeaders>,
@@ -92,7 +93,8 @@ impl DeliveryReport {
     /// Returns the arguments of the callback.
     #[inline]
     pub(super) fn into_result(self) -> (DeliveryResult<'static>, *mut c_void) {
-        let RetainedRecord { mut bytes, key_len, has_value, timestamp, headers, opaque } = self.record;
+        let RetainedRecord { mut bytes, key_len, has_value, timestamp, headers, opaque } =
+            self.record;
         let mut record = ConsumerRecord::new(self.topic, self.partition, self.offset.unwrap_or(-1));
         record.key = key_len.map(|len| bytes.split_to(len as usize));
         record.value = has_value.then_some(bytes);

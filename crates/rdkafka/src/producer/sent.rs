@@ -1,6 +1,7 @@
 //! [`SentRecords`]: the records that Milena's producer has, in order for each partition.
 //!
-//! Only the first record of each partition is polled. So a record needs no task, and a slow partition does not delay the others.
+//! Only the first record of each partition is polled. So a record needs no task, and a slow
+//! partition does not delay the others.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -79,7 +80,9 @@ impl SentRecords {
         reports: &mut Vec<DeliveryReport>,
     ) {
         for _ in 0..self.active.len() {
-            let Some(id) = self.active.pop_front_if(|_| reports.len() < REPORTS_MAX) else { return };
+            let Some(id) = self.active.pop_front_if(|_| reports.len() < REPORTS_MAX) else {
+                return;
+            };
             let partition = &mut self.partitions[id.0];
             let mut last_error = None;
             while reports.len() < REPORTS_MAX
@@ -98,7 +101,8 @@ impl SentRecords {
         }
     }
 
-    /// Takes the records that were sent at least once, or all records, without waiting for their results.
+    /// Takes the records that were sent at least once, or all records, without waiting for their
+    /// results.
     pub(super) fn purge(&mut self, includes_unsent: bool, reports: &mut Vec<DeliveryReport>) {
         self.active.retain(|id| {
             let partition = &mut self.partitions[id.0];
@@ -108,7 +112,8 @@ impl SentRecords {
                 .is_some_and(|(delivery, _)| includes_unsent || delivery.attempts() > 0)
             {
                 let report = partition.pop(Waker::noop(), &mut None).or_else(|| {
-                    // The Sender has the record and may still send it, even if it has not done so yet.
+                    // The Sender has the record and may still send it, even if it has not done so
+                    // yet.
                     let (_, record) = partition.records.pop_front()?;
                     Some(partition.failure(RDKafkaErrorCode::PurgeInflight, record))
                 });
@@ -126,11 +131,14 @@ impl SentRecords {
             let in_flight = records.partition_point(|(delivery, _)| delivery.attempts() > 0);
             partition.msgs_inflight = in_flight as i64;
             partition.msgq_cnt = (records.len() - in_flight) as i64;
-            partition.msgq_bytes = records.range(in_flight..).map(|(_, record)| record.size() as u64).sum();
+            partition.msgq_bytes =
+                records.range(in_flight..).map(|(_, record)| record.size() as u64).sum();
             (partition.txmsgs, partition.txbytes) = (totals.records, totals.bytes);
             partition.msgs = totals.records + totals.errors + records.len() as u64;
             let leader = partition.leader;
-            if let Some(broker) = statistics.brokers.values_mut().find(|broker| broker.nodeid == leader) {
+            if let Some(broker) =
+                statistics.brokers.values_mut().find(|broker| broker.nodeid == leader)
+            {
                 broker.waitresp_msg_cnt += in_flight as i64;
             }
         }
@@ -139,7 +147,11 @@ impl SentRecords {
 
 impl SentPartition {
     /// Takes the first record if it has a result. Otherwise the result will wake `polls`.
-    fn pop(&mut self, polls: &Waker, last_error: &mut Option<milena::Error>) -> Option<DeliveryReport> {
+    fn pop(
+        &mut self,
+        polls: &Waker,
+        last_error: &mut Option<milena::Error>,
+    ) -> Option<DeliveryReport> {
         let Poll::Ready(result) =
             Pin::new(&mut self.records.front_mut()?.0).poll(&mut Context::from_waker(polls))
         else {
@@ -183,5 +195,9 @@ fn delivery_code(error: &milena::Error, delivery: &Delivery) -> RDKafkaErrorCode
 }
 
 fn purge_code(delivery: &Delivery) -> RDKafkaErrorCode {
-    if delivery.attempts() == 0 { RDKafkaErrorCode::PurgeQueue } else { RDKafkaErrorCode::PurgeInflight }
+    if delivery.attempts() == 0 {
+        RDKafkaErrorCode::PurgeQueue
+    } else {
+        RDKafkaErrorCode::PurgeInflight
+    }
 }

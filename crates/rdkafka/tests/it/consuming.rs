@@ -26,8 +26,8 @@ fn rdkafka_10_end_is_reported_after_a_new_assignment() {
 fn rdkafka_13_only_store_offset_adds_one() {
     let cluster = TestCluster::new(1, 1);
     cluster.fill(1, 9, 1);
-    let consumer =
-        cluster.consumer(1, &[("enable.auto.offset.store", "false"), ("auto.commit.interval.ms", "10")]);
+    let consumer = cluster
+        .consumer(1, &[("enable.auto.offset.store", "false"), ("auto.commit.interval.ms", "10")]);
     next_offset(&consumer);
     consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     assert_eq!(cluster.committed(), Offset::Invalid);
@@ -53,9 +53,10 @@ fn rdkafka_14_commits_are_retried_in_order() {
     let cluster = TestCluster::new(1, 1);
     let consumer = cluster.consumer(1, &[]);
     consumer.commit(&list(1, Offset::Invalid), CommitMode::Sync).unwrap();
-    cluster
-        .0
-        .request_errors(RDKafkaApiKey::OffsetCommit, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_COORDINATOR; 2]);
+    cluster.0.request_errors(
+        RDKafkaApiKey::OffsetCommit,
+        &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_COORDINATOR; 2],
+    );
     for offset in (7..50).rev() {
         consumer.commit(&list(1, Offset::Offset(offset)), CommitMode::Async).unwrap();
     }
@@ -156,7 +157,8 @@ fn rdkafka_17_unread_queue_does_not_stop_the_others() {
     let cluster = TestCluster::new(1, 3);
     cluster.fill(3, 50, 1000);
     let consumer = Arc::new(cluster.consumer(3, &[("queued.max.messages.kbytes", "30")]));
-    for queue in [2, 0, 1].map(|partition| consumer.split_partition_queue("t", partition).unwrap()) {
+    for queue in [2, 0, 1].map(|partition| consumer.split_partition_queue("t", partition).unwrap())
+    {
         for offset in 0..50 {
             assert_eq!(queue.poll(LONG).unwrap().unwrap().offset(), offset);
         }
@@ -214,19 +216,23 @@ fn rdkafka_18_slow_consumer_stays_within_its_limit() {
     }
 }
 
-/// The limit is small, so that each stream often waits. No timer wakes a partition stream: a lost wake-up never ends.
+/// The limit is small, so that each stream often waits. No timer wakes a partition stream: a lost
+/// wake-up never ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "second tier: it is slow"]
 async fn rdkafka_19_no_stream_sleeps_while_records_wait() {
     let cluster = TestCluster::new(1, 4);
     cluster.fill(4, 25_000, 1);
-    let config = cluster.config(&[("statistics.interval.ms", "5"), ("queued.max.messages.kbytes", "40")]);
+    let config =
+        cluster.config(&[("statistics.interval.ms", "5"), ("queued.max.messages.kbytes", "40")]);
     let consumer: Arc<StreamConsumer> = Arc::new(config.create().unwrap());
     let (mut readers, received) = (tokio::task::JoinSet::new(), Arc::new(AtomicUsize::new(0)));
     for partition in 0..4 {
         let received = Arc::clone(&received);
-        let (main, queue) =
-            (Arc::clone(&consumer), consumer.split_partition_queue("t", partition).filter(|_| partition > 0));
+        let (main, queue) = (
+            Arc::clone(&consumer),
+            consumer.split_partition_queue("t", partition).filter(|_| partition > 0),
+        );
         readers.spawn(async move {
             for offset in 0..25_000 {
                 let message = match &queue {
@@ -311,8 +317,13 @@ fn consumer_27_partition_continues_after_corrupt_message() {
     let corrupt = RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_MSG;
     cluster.0.request_errors(RDKafkaApiKey::Fetch, &[corrupt; 2]);
     let consumer = cluster.consumer(1, &[]);
-    assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::MessageConsumption(corrupt.into()));
-    assert_eventually(|| matches!(consumer.poll(SHORT), Some(Ok(message)) if message.offset() == 0));
+    assert_eq!(
+        consumer.poll(LONG).unwrap().unwrap_err(),
+        KafkaError::MessageConsumption(corrupt.into())
+    );
+    assert_eventually(
+        || matches!(consumer.poll(SHORT), Some(Ok(message)) if message.offset() == 0),
+    );
 }
 
 /// The 16 partitions have 640 kB together, and the limit has room for a few of their fetches.
@@ -340,7 +351,8 @@ fn rdkafka_17_full_queues_fetch_each_record_once() {
 fn rdkafka_17_callback_runs_when_the_empty_queue_gets_records() {
     let cluster = TestCluster::new(1, 1);
     let (consumer, calls) = (Arc::new(cluster.consumer(1, &[])), Arc::new(AtomicUsize::new(0)));
-    let (mut queue, counter) = (consumer.split_partition_queue("t", 0).unwrap(), Arc::clone(&calls));
+    let (mut queue, counter) =
+        (consumer.split_partition_queue("t", 0).unwrap(), Arc::clone(&calls));
     queue.set_nonempty_callback(move || _ = counter.fetch_add(1, Ordering::SeqCst));
     for count in 1..=3 {
         cluster.fill(1, 1, 1);
@@ -369,6 +381,10 @@ fn warnings_01_retry_reaches_the_log_of_the_context() {
     let consumer = cluster.consumer(1, &[("bootstrap.servers", "127.0.0.1:1")]);
     assert_eventually(|| {
         consumer.poll(SHORT);
-        consumer.context().log.lock().contains("Warning FAIL: cannot reach the bootstrap address 127.0.0.1:1")
+        consumer
+            .context()
+            .log
+            .lock()
+            .contains("Warning FAIL: cannot reach the bootstrap address 127.0.0.1:1")
     });
 }

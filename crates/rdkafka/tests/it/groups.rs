@@ -46,7 +46,8 @@ fn member<C: ConsumerContext + Default>(
     topic: &str,
     properties: &[(&str, &str)],
 ) -> BaseConsumer<C> {
-    let consumer: BaseConsumer<C> = cluster.config(properties).create_with_context(C::default()).unwrap();
+    let consumer: BaseConsumer<C> =
+        cluster.config(properties).create_with_context(C::default()).unwrap();
     consumer.subscribe(&[topic]).unwrap();
     consumer
 }
@@ -60,7 +61,8 @@ fn rdkafka_20_hooks_set_the_start_and_commit() {
     ] {
         let cluster = TestCluster::new(1, 1);
         cluster.fill(1, 9, 1);
-        let consumer = member::<Hooks>(&cluster, "^t$", &[protocol, ("enable.auto.commit", "false")]);
+        let consumer =
+            member::<Hooks>(&cluster, "^t$", &[protocol, ("enable.auto.commit", "false")]);
         assert_eq!(next_offset(&consumer), 5);
         consumer.unsubscribe();
         consumer.assign(&list(1, Offset::Stored)).unwrap();
@@ -74,7 +76,8 @@ fn rdkafka_20_hook_gets_an_empty_assignment() {
     let members = [(); 2].map(|()| member::<Hooks>(&cluster, "t", &[]));
     assert_eventually(|| {
         members.iter().any(|member| {
-            member.poll(SHORT).is_none() && member.context().empty_assignments.load(Ordering::SeqCst) > 0
+            member.poll(SHORT).is_none()
+                && member.context().empty_assignments.load(Ordering::SeqCst) > 0
         })
     });
 }
@@ -122,9 +125,14 @@ fn rdkafka_05_subscription_creates_a_topic_only_if_allowed() {
     let cluster = TestCluster::new(1, 1);
     let error = member::<Recorder>(&cluster, "new", &[]).poll(LONG).unwrap().unwrap_err();
     assert_eq!(error, KafkaError::MessageConsumption(RDKafkaErrorCode::UnknownTopicOrPartition));
-    let consumer =
-        member::<Recorder>(&cluster, "new", &[("allow.auto.create.topics", "true"), ("group.id", "other")]);
-    assert_eventually(|| consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4);
+    let consumer = member::<Recorder>(
+        &cluster,
+        "new",
+        &[("allow.auto.create.topics", "true"), ("group.id", "other")],
+    );
+    assert_eventually(|| {
+        consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 4
+    });
 }
 
 #[test]
@@ -132,7 +140,8 @@ fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
     let cluster = TestCluster::new(1, 1);
     let consumer = Arc::new(member::<Recorder>(&cluster, "t", &[("max.poll.interval.ms", "500")]));
     let _queue = consumer.split_partition_queue("t", 0);
-    let is_assigned = || consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 1;
+    let is_assigned =
+        || consumer.poll(SHORT).is_none() && consumer.assignment().unwrap().count() == 1;
     assert_eventually(is_assigned);
     assert_eventually(|| {
         cluster.fill(1, 1, 1);
@@ -151,7 +160,9 @@ fn rdkafka_26_member_without_polls_gets_poll_exceeded() {
 }
 
 /// Returns a member that has its partition, and the queue of that partition.
-fn member_with_queue(cluster: &TestCluster) -> (Arc<BaseConsumer<Recorder>>, PartitionQueue<Recorder>) {
+fn member_with_queue(
+    cluster: &TestCluster,
+) -> (Arc<BaseConsumer<Recorder>>, PartitionQueue<Recorder>) {
     let consumer = Arc::new(member::<Recorder>(cluster, "t", &[("max.poll.interval.ms", "500")]));
     let queue = consumer.split_partition_queue("t", 0).unwrap();
     assert_eventually(|| {
@@ -164,7 +175,8 @@ fn member_with_queue(cluster: &TestCluster) -> (Arc<BaseConsumer<Recorder>>, Par
 #[test]
 fn rdkafka_65_waiting_partition_queue_keeps_the_member() {
     let cluster = TestCluster::new(1, 1);
-    // A machine that stalls can make the member miss the interval, so the test may need another attempt.
+    // A machine that stalls can make the member miss the interval, so the test may need another
+    // attempt.
     assert_eventually(|| {
         let (consumer, queue) = member_with_queue(&cluster);
         queue.poll(Duration::from_millis(700)).is_none() && consumer.poll(Duration::ZERO).is_none()
@@ -200,7 +212,10 @@ fn rdkafka_26_former_member_cannot_commit_in_a_transaction() {
     producer.begin_transaction().unwrap();
     let (offsets, membership) = (list(1, Offset::Offset(1)), consumer.group_metadata().unwrap());
     let refusal = producer.send_offsets_to_transaction(&offsets, &membership, LONG).unwrap_err();
-    assert!(matches!(&refusal, KafkaError::Transaction(error) if error.txn_requires_abort()), "{refusal}");
+    assert!(
+        matches!(&refusal, KafkaError::Transaction(error) if error.txn_requires_abort()),
+        "{refusal}"
+    );
 }
 
 #[test]
@@ -220,10 +235,13 @@ fn rdkafka_67_lost_partition_can_seek_until_it_is_revoked() {
 async fn rdkafka_21_exit_waits_for_the_last_commit() {
     const BOOTSTRAP: &str = "MILENA_TEST_EXITING_CONSUMER";
     if let Ok(bootstrap) = std::env::var(BOOTSTRAP) {
-        let consumer: BaseConsumer =
-            config(&[("bootstrap.servers", &bootstrap), ("group.id", "g"), ("auto.commit.interval.ms", "0")])
-                .create()
-                .unwrap();
+        let consumer: BaseConsumer = config(&[
+            ("bootstrap.servers", &bootstrap),
+            ("group.id", "g"),
+            ("auto.commit.interval.ms", "0"),
+        ])
+        .create()
+        .unwrap();
         consumer.assign(&list(1, Offset::Beginning)).unwrap();
         next_offset(&consumer);
         return;
@@ -261,7 +279,9 @@ fn with_replaced_topic() -> (TestCluster, BaseConsumer<Recorder>) {
         _ = consumer.poll(SHORT);
         let statistics = consumer.context().statistics.lock();
         let partition = statistics.topics.get("t").and_then(|topic| topic.partitions.get(&0));
-        partition.is_some_and(|known| (known.app_offset, known.next_offset, known.hi_offset) == (-1001, 0, 0))
+        partition.is_some_and(|known| {
+            (known.app_offset, known.next_offset, known.hi_offset) == (-1001, 0, 0)
+        })
     });
     (cluster, consumer)
 }
@@ -298,7 +318,11 @@ fn rdkafka_61_message_of_an_earlier_ownership_is_refused() {
     assert!(consumer.store_offset_from_message(&old).is_err());
     consumer.commit_consumer_state(CommitMode::Sync).unwrap();
     assert!(consumer.commit_message(&old, CommitMode::Sync).is_err());
-    assert_eq!(consumer.commit_consumer_state(CommitMode::Sync), Ok(()), "it does not repeat the old offset");
+    assert_eq!(
+        consumer.commit_consumer_state(CommitMode::Sync),
+        Ok(()),
+        "it does not repeat the old offset"
+    );
 }
 
 #[test]
@@ -412,7 +436,8 @@ fn rdkafka_20_another_thread_can_commit_while_a_hook_runs() {
     assert_eq!(next_offset(&consumer), 1);
 }
 
-/// Without the position, the program's transaction would have no offsets, and the coordinator could not refuse it.
+/// Without the position, the program's transaction would have no offsets, and the coordinator could
+/// not refuse it.
 #[test]
 fn rdkafka_67_lost_partition_has_its_position_and_cannot_commit() {
     let cluster = TestCluster::new(1, 1);
@@ -459,15 +484,16 @@ fn member_of_t_and_u(protocol: (&str, &str)) -> (TestCluster, BaseConsumer<Commi
     (cluster, consumer)
 }
 
-/// Whether the coordinator of a classic group has completed the rebalance that takes `u` away. A cooperative member gives `u` up before it
-/// joins, so its own commits cannot show that. Other groups have no such description, and pass.
+/// Whether the coordinator of a classic group has completed the rebalance that takes `u` away. A
+/// cooperative member gives `u` up before it joins, so its own commits cannot show that. Other
+/// groups have no such description, and pass.
 fn has_coordinator_taken_u(consumer: &BaseConsumer<CommitResults>) -> bool {
     const ENCODED_NAME: &[u8] = b"\x00\x01u";
     let listed = consumer.fetch_group_list(Some("g"), LONG).unwrap();
     listed.groups().iter().all(|group| {
         let mut assignments = group.members().iter().filter_map(|member| member.assignment());
-        let has_u =
-            assignments.any(|bytes| bytes.windows(ENCODED_NAME.len()).any(|part| part == ENCODED_NAME));
+        let has_u = assignments
+            .any(|bytes| bytes.windows(ENCODED_NAME.len()).any(|part| part == ENCODED_NAME));
         !has_u && !group.state().ends_with("Rebalance")
     })
 }
@@ -484,7 +510,8 @@ fn errors_of(list: &TopicPartitionList) -> Vec<Option<RDKafkaErrorCode>> {
 #[track_caller]
 fn assert_only_t_is_committed(consumer: &BaseConsumer<CommitResults>, offset: i64) {
     let committed = consumer.committed_offsets(t_and_u(0), LONG).unwrap();
-    let is_committed = |index: usize| committed.elements()[index].offset() == Offset::Offset(offset);
+    let is_committed =
+        |index: usize| committed.elements()[index].offset() == Offset::Offset(offset);
     assert!(is_committed(0) && !is_committed(1), "{committed:?}");
     let results = &consumer.context().0;
     assert_eventually(|| {
@@ -507,16 +534,22 @@ fn rdkafka_68_revoked_partition_does_not_fail_the_others() {
         let (_cluster, consumer) = member_of_t_and_u(protocol);
         move_to(&consumer, &["t"]);
         let offsets = t_and_u(3);
-        // After the callback, the member still has to give `u` up, and to finish the rebalance that follows.
+        // After the callback, the member still has to give `u` up, and to finish the rebalance that
+        // follows.
         let only_t = list(1, Offset::Offset(1));
-        let only_u: TopicPartitionList = [("u".to_owned(), 0, Offset::Offset(1))].into_iter().collect();
+        let only_u: TopicPartitionList =
+            [("u".to_owned(), 0, Offset::Offset(1))].into_iter().collect();
         assert_eventually(|| {
             _ = consumer.poll(SHORT);
             has_coordinator_taken_u(&consumer)
-                && consumer.commit(&only_u, CommitMode::Sync) == Err(KafkaError::ConsumerCommit(LOST))
+                && consumer.commit(&only_u, CommitMode::Sync)
+                    == Err(KafkaError::ConsumerCommit(LOST))
                 && consumer.commit(&only_t, CommitMode::Sync).is_ok()
         });
-        assert_eq!(consumer.commit(&offsets, CommitMode::Sync), Err(KafkaError::ConsumerCommit(LOST)));
+        assert_eq!(
+            consumer.commit(&offsets, CommitMode::Sync),
+            Err(KafkaError::ConsumerCommit(LOST))
+        );
         assert_only_t_is_committed(&consumer, 3);
         assert_eq!(errors_of(&offsets), [None, Some(LOST)]);
         consumer.commit(&t_and_u(5), CommitMode::Async).unwrap();
@@ -530,6 +563,9 @@ fn rdkafka_68_revoked_partition_does_not_hide_the_error_of_an_owned_one() {
     move_to(&consumer, &["u"]);
     let (offsets, too_large) = (t_and_u(3), RDKafkaErrorCode::OffsetMetadataTooLarge);
     offsets.elements()[1].set_metadata("m".repeat(5_000));
-    assert_eq!(consumer.commit(&offsets, CommitMode::Sync), Err(KafkaError::ConsumerCommit(too_large)));
+    assert_eq!(
+        consumer.commit(&offsets, CommitMode::Sync),
+        Err(KafkaError::ConsumerCommit(too_large))
+    );
     assert_eq!(errors_of(&offsets), [Some(LOST), Some(too_large)]);
 }

@@ -1,4 +1,5 @@
-//! Programs with rdkafka's API against the embedded cluster. They use the packages that a Cargo patch uses.
+//! Programs with rdkafka's API against the embedded cluster. They use the packages that a Cargo
+//! patch uses.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 

@@ -16,7 +16,8 @@ fn rdkafka_12_record_waits_until_there_is_a_leader() {
     for written in 1..=2 {
         cluster.0.partition_leader("t", 0, None).unwrap();
         assert_eq!(
-            producer.client().fetch_metadata(Some("t"), LONG).unwrap().topics()[0].partitions()[0].leader(),
+            producer.client().fetch_metadata(Some("t"), LONG).unwrap().topics()[0].partitions()[0]
+                .leader(),
             -1
         );
         producer.send(record("v")).unwrap();
@@ -47,9 +48,10 @@ fn rdkafka_12_clients_see_racks_and_coordinators() {
     cluster.0.broker_rack(2, "east").unwrap();
     let admin = Admin::new(cluster.0.bootstrap_servers()).unwrap();
     for broker in [1, 2] {
-        for (key_type, coordinator) in
-            [(0, MockCoordinator::Group("id".into())), (1, MockCoordinator::Transaction("id".into()))]
-        {
+        for (key_type, coordinator) in [
+            (0, MockCoordinator::Group("id".into())),
+            (1, MockCoordinator::Transaction("id".into())),
+        ] {
             cluster.0.coordinator(coordinator, broker).unwrap();
             assert_eventually(|| {
                 let request = Versioned::new(FindCoordinatorRequest {
@@ -63,6 +65,9 @@ fn rdkafka_12_clients_see_racks_and_coordinators() {
     }
     let metadata = wait(admin.send_request(Target::Any, metadata_request(None))).unwrap();
     assert!(
-        metadata.brokers.iter().any(|broker| (broker.node_id, broker.rack.as_deref()) == (2, Some("east")))
+        metadata
+            .brokers
+            .iter()
+            .any(|broker| (broker.node_id, broker.rack.as_deref()) == (2, Some("east")))
     );
 }

@@ -11,8 +11,8 @@ use rdkafka::consumer::Consumer;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 use rdkafka::message::{Header, Headers, OwnedHeaders};
 use rdkafka::producer::{
-    BaseProducer, BaseRecord, DeliveryResult, FutureProducer, FutureRecord, Producer, ProducerContext,
-    PurgeConfig,
+    BaseProducer, BaseRecord, DeliveryResult, FutureProducer, FutureRecord, Producer,
+    ProducerContext, PurgeConfig,
 };
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use rdkafka::{ClientContext, Message, Offset};
@@ -23,8 +23,9 @@ use crate::support::*;
 fn rdkafka_06_keys_go_to_the_partitions_of_librdkafka() {
     let cluster = TestCluster::new(1, 17);
     let producer: FutureProducer = cluster.config(&[]).create().unwrap();
-    let partition =
-        |key| wait(producer.send(FutureRecord::<str, ()>::to("t").key(key), LONG)).unwrap().partition;
+    let partition = |key| {
+        wait(producer.send(FutureRecord::<str, ()>::to("t").key(key), LONG)).unwrap().partition
+    };
     assert_eq!(["hejsan", "23456"].map(partition), [14, 7]);
 }
 
@@ -37,16 +38,16 @@ fn callback_and_consumer_get_the_whole_record() {
     for offset in 0..2 {
         producer
             .send(
-                record("value")
-                    .key("key")
-                    .timestamp(7)
-                    .headers(headers.iter().cloned().fold(OwnedHeaders::new(), OwnedHeaders::insert)),
+                record("value").key("key").timestamp(7).headers(
+                    headers.iter().cloned().fold(OwnedHeaders::new(), OwnedHeaders::insert),
+                ),
             )
             .unwrap();
         producer.flush(LONG).unwrap();
-        for got in
-            [producer.context().deliveries.lock().remove(0).1, consumer.poll(LONG).unwrap().unwrap().detach()]
-        {
+        for got in [
+            producer.context().deliveries.lock().remove(0).1,
+            consumer.poll(LONG).unwrap().unwrap().detach(),
+        ] {
             assert_eq!(
                 (got.key_view(), got.payload_view(), got.offset(), got.timestamp().to_millis()),
                 (Some(Ok("key")), Some(Ok("value")), offset, Some(7))
@@ -81,9 +82,10 @@ fn rdkafka_08_batch_limits_are_upper_limits() {
     let cluster = TestCluster::new(1, 1);
     for limit in ["batch.num.messages", "batch.size"] {
         let producer = cluster.producer(&[(limit, "1"), ("linger.ms", "200000")]);
-        cluster
-            .0
-            .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION]);
+        cluster.0.request_errors(
+            RDKafkaApiKey::Produce,
+            &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_POLICY_VIOLATION],
+        );
         for value in ["a", "b"] {
             producer.send(record(value)).unwrap();
         }
@@ -103,8 +105,9 @@ impl ClientContext for BusyContext {
     fn stats_raw(&self, _: &[u8]) {
         if self.calls.fetch_add(1, Ordering::Relaxed) == 0 {
             // The callback lasts for several intervals, as a second producer counts them.
-            let clock: BaseProducer<_> =
-                config(&[("statistics.interval.ms", "1")]).create_with_context(Recorder::default()).unwrap();
+            let clock: BaseProducer<_> = config(&[("statistics.interval.ms", "1")])
+                .create_with_context(Recorder::default())
+                .unwrap();
             assert_eventually(|| {
                 clock.poll(Duration::ZERO);
                 clock.context().history.lock().len() >= 3
@@ -128,8 +131,9 @@ impl ProducerContext for BusyContext {
 
 #[test]
 fn rdkafka_34_poll_leaves_new_statistics_for_the_next_one() {
-    let producer: BaseProducer<_> =
-        config(&[("statistics.interval.ms", "1")]).create_with_context(BusyContext::default()).unwrap();
+    let producer: BaseProducer<_> = config(&[("statistics.interval.ms", "1")])
+        .create_with_context(BusyContext::default())
+        .unwrap();
     let calls = || producer.context().calls.load(Ordering::Relaxed);
     assert_eventually(|| {
         producer.poll(Duration::ZERO);
@@ -157,12 +161,16 @@ fn rdkafka_34_poll_leaves_new_reports_for_the_next_one() {
 fn accumulator_69_large_batch_is_split_only_in_order() {
     let cluster = TestCluster::new(1, 1);
     for (idempotence, error) in [("false", Some(Code::MessageSizeTooLarge)), ("true", None)] {
-        let settings =
-            [("enable.idempotence", idempotence), ("batch.num.messages", "2"), ("linger.ms", "200000")];
+        let settings = [
+            ("enable.idempotence", idempotence),
+            ("batch.num.messages", "2"),
+            ("linger.ms", "200000"),
+        ];
         let producer = cluster.producer(&settings);
-        cluster
-            .0
-            .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE]);
+        cluster.0.request_errors(
+            RDKafkaApiKey::Produce,
+            &[RDKafkaRespErr::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE],
+        );
         for value in ["a", "b"] {
             producer.send(record(value)).unwrap();
         }
@@ -226,11 +234,16 @@ fn record_without_metadata_prevents_the_commit() {
 fn rdkafka_10_end_is_reported_behind_transaction_markers() {
     let cluster = TestCluster::new(1, 1);
     let producer = cluster.producer(&[("transactional.id", "tx")]);
-    let consumer = cluster.consumer(1, &[("enable.partition.eof", "true"), ("enable.auto.commit", "false")]);
-    let assert_end = || assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::PartitionEOF(0));
+    let consumer =
+        cluster.consumer(1, &[("enable.partition.eof", "true"), ("enable.auto.commit", "false")]);
+    let assert_end =
+        || assert_eq!(consumer.poll(LONG).unwrap().unwrap_err(), KafkaError::PartitionEOF(0));
     assert_end();
     producer.init_transactions(LONG).unwrap();
-    assert_eq!(producer.send(record("early")).unwrap_err().0, KafkaError::MessageProduction(Code::State));
+    assert_eq!(
+        producer.send(record("early")).unwrap_err().0,
+        KafkaError::MessageProduction(Code::State)
+    );
     producer.begin_transaction().unwrap();
     producer.send(record("aborted")).unwrap();
     producer.flush(LONG).unwrap();
@@ -240,7 +253,9 @@ fn rdkafka_10_end_is_reported_behind_transaction_markers() {
     producer.send(record("committed")).unwrap();
     let offsets = list(1, Offset::Offset(1));
     offsets.elements()[0].set_metadata("note");
-    producer.send_offsets_to_transaction(&offsets, &consumer.group_metadata().unwrap(), LONG).unwrap();
+    producer
+        .send_offsets_to_transaction(&offsets, &consumer.group_metadata().unwrap(), LONG)
+        .unwrap();
     producer.commit_transaction(LONG).unwrap();
     assert_eq!(next_offset(&consumer), 2);
     assert_end();
@@ -255,7 +270,8 @@ fn rdkafka_10_end_is_reported_behind_transaction_markers() {
 #[test]
 fn rdkafka_11_statistics_follow_the_state_of_the_broker() {
     let cluster = TestCluster::new(1, 1);
-    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
+    let producer =
+        cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
     let has = |state: &str, queued, sent| {
         producer.poll(SHORT);
         let statistics = producer.context().statistics.lock();
@@ -328,7 +344,8 @@ fn rdkafka_25_dropped_producer_sends_its_last_record() {
 fn rdkafka_09_time_without_metadata_counts_for_the_batch() {
     let cluster = TestCluster::new(1, 1);
     cluster.0.broker_down(1).unwrap();
-    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
+    let producer =
+        cluster.producer(&[("statistics.interval.ms", "10"), ("reconnect.backoff.max.ms", "100")]);
     producer.send(record("v")).unwrap();
     producer.poll(SHORT * 150);
     cluster.0.broker_up(1).unwrap();
@@ -347,9 +364,12 @@ fn rdkafka_09_time_without_metadata_counts_for_the_batch() {
 #[test]
 fn rdkafka_11_statistics_have_percentiles_and_failures() {
     let cluster = TestCluster::new(1, 1);
-    let producer = cluster.producer(&[("statistics.interval.ms", "10"), ("enable.idempotence", "true")]);
+    let producer =
+        cluster.producer(&[("statistics.interval.ms", "10"), ("enable.idempotence", "true")]);
     cluster.0.broker_round_trip_time(1, SHORT * 4).unwrap();
-    cluster.0.request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT]);
+    cluster
+        .0
+        .request_errors(RDKafkaApiKey::Produce, &[RDKafkaRespErr::RD_KAFKA_RESP_ERR__TRANSPORT]);
     producer.send(record("v")).unwrap();
     assert_eventually(|| {
         producer.poll(SHORT);
@@ -362,7 +382,10 @@ fn rdkafka_11_statistics_have_percentiles_and_failures() {
     assert_eq!(batches.map(|topic| topic.batchcnt.p50).sum::<i64>(), 1);
     let last = brokers.last().unwrap();
     assert!(
-        last.txerrs > 0 && last.txretries > 0 && last.disconnects > Some(0) && last.req["Produce"] > 1,
+        last.txerrs > 0
+            && last.txretries > 0
+            && last.disconnects > Some(0)
+            && last.req["Produce"] > 1,
         "{last:?}"
     );
     assert!(history.last().unwrap().eos.as_ref().unwrap().producer_id >= 0);
@@ -372,12 +395,16 @@ fn rdkafka_11_statistics_have_percentiles_and_failures() {
 #[test]
 fn rdkafka_28_send_is_refused_when_the_commit_has_begun() {
     let cluster = TestCluster::new(1, 1);
-    let producer = cluster.producer(&[("transactional.id", "tx"), ("allow.auto.create.topics", "false")]);
+    let producer =
+        cluster.producer(&[("transactional.id", "tx"), ("allow.auto.create.topics", "false")]);
     producer.init_transactions(LONG).unwrap();
     producer.begin_transaction().unwrap();
     producer.send(BaseRecord::<str, str>::to("missing")).unwrap();
     assert!(producer.commit_transaction(SHORT).is_err(), "the flush waits for the record");
-    assert_eq!(producer.send(record("late")).unwrap_err().0, KafkaError::MessageProduction(Code::State));
+    assert_eq!(
+        producer.send(record("late")).unwrap_err().0,
+        KafkaError::MessageProduction(Code::State)
+    );
     producer.abort_transaction(LONG).unwrap();
     producer.begin_transaction().unwrap();
     producer.send(record("next")).unwrap();
@@ -418,7 +445,10 @@ fn accumulator_80_drop_in_asks_its_partitioner_once() {
             cluster.config(&[]).create_with_context(context).unwrap();
         for _ in 0..10 {
             if let Err((error, _)) = producer.send(record("v").key("k")) {
-                assert_eq!((beyond, error), (1, KafkaError::MessageProduction(Code::UnknownPartition)));
+                assert_eq!(
+                    (beyond, error),
+                    (1, KafkaError::MessageProduction(Code::UnknownPartition))
+                );
             }
         }
         producer.flush(LONG).unwrap();
@@ -446,12 +476,16 @@ impl ProducerContext<CountingPartitioner> for PartitioningRecorder {
 #[test]
 fn rdkafka_09_refused_topic_fails_with_own_partitioner() {
     let cluster = TestCluster::new(1, 1);
-    cluster.0.topic_error("t", RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED).unwrap();
+    cluster
+        .0
+        .topic_error("t", RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
+        .unwrap();
     let context = PartitioningRecorder(CountingPartitioner(0.into(), 0), Recorder::default());
     let producer: BaseProducer<_, CountingPartitioner> =
         cluster.config(&[("message.timeout.ms", "0")]).create_with_context(context).unwrap();
     // The first response may come before `send` returns.
-    let refusal = producer.send(record("v").key("k")).err().map(|(error, _)| error.rdkafka_error_code());
+    let refusal =
+        producer.send(record("v").key("k")).err().map(|(error, _)| error.rdkafka_error_code());
     producer.flush(LONG).unwrap();
     let errors: Vec<_> = refusal.into_iter().chain(producer.context().1.errors()).collect();
     assert_eq!(errors, [Some(Code::TopicAuthorizationFailed)]);

@@ -2,7 +2,9 @@
 
 use milena::blocking::wait;
 use rdkafka::Offset;
-use rdkafka::admin::{AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceSpecifier, TopicReplication};
+use rdkafka::admin::{
+    AdminClient, AdminOptions, AlterConfig, NewTopic, ResourceSpecifier, TopicReplication,
+};
 use rdkafka::consumer::BaseConsumer;
 use rdkafka::error::RDKafkaErrorCode;
 use rdkafka::producer::{BaseProducer, FutureRecord};
@@ -55,15 +57,19 @@ fn rdkafka_02_refused_property_has_a_reason() {
         ("max.in.flight", "6", "at most 5"),
         ("bootstrap.servers", "a, SSL://b", "does not match security.protocol"),
     ] {
-        let error =
-            config(&[("enable.idempotence", "true"), (key, value)]).create::<BaseProducer>().err().unwrap();
+        let error = config(&[("enable.idempotence", "true"), (key, value)])
+            .create::<BaseProducer>()
+            .err()
+            .unwrap();
         assert!(error.to_string().contains(reason), "{error}");
     }
 }
 
 #[test]
 fn rdkafka_03_debug_output_hides_secrets() {
-    for key in ["sasl.password", "ssl.key.pem", "sasl.oauthbearer.client.secret", "misspelled.password"] {
+    for key in
+        ["sasl.password", "ssl.key.pem", "sasl.oauthbearer.client.secret", "misspelled.password"]
+    {
         let config = config(&[(key, "hunter2")]);
         let text = format!("{config:?} {:?}", config.create_native_config().err());
         assert!(text.contains(key) && !text.contains("hunter2"), "{text}");
@@ -94,9 +100,10 @@ fn rdkafka_05_only_create_topics_creates_a_topic() {
     let admin: AdminClient<_> = cluster.config(&[]).create().unwrap();
     let describe = || admin.inner().fetch_metadata(Some("new"), LONG).unwrap();
     let create = || {
-        wait(
-            admin.create_topics(&[NewTopic::new("new", 2, TopicReplication::Fixed(1))], &AdminOptions::new()),
-        )
+        wait(admin.create_topics(
+            &[NewTopic::new("new", 2, TopicReplication::Fixed(1))],
+            &AdminOptions::new(),
+        ))
         .unwrap()
     };
     assert!(describe().topics()[0].error().is_some());

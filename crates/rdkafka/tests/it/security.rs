@@ -64,7 +64,10 @@ async fn rdkafka_35_new_credentials_are_used_at_the_next_login() {
     ]));
     let client = producer.client();
     assert!(client.fetch_metadata(None, SHORT * 20).is_err());
-    assert!(matches!(client.sasl_set_credentials("client", "a\0b"), Err(rdkafka::error::KafkaError::Nul(_))));
+    assert!(matches!(
+        client.sasl_set_credentials("client", "a\0b"),
+        Err(rdkafka::error::KafkaError::Nul(_))
+    ));
     client.sasl_set_credentials("client", password).unwrap();
     assert_eventually(|| client.fetch_metadata(None, SHORT * 20).is_ok());
     assert!(!format!("{producer:?}").contains(password));
@@ -87,7 +90,8 @@ async fn error_for_an_unknown_ca_names_librdkafkas_setting() {
     });
 }
 
-/// A program may wait for this error before it replaces its password, so the error must not wait for the end of the outage.
+/// A program may wait for this error before it replaces its password, so the error must not wait
+/// for the end of the outage.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn security_69_rdkafka_reports_a_failed_login_at_once_and_fails_no_record() {
     let cluster = EmbeddedCluster::builder().brokers(1).secured();
@@ -161,8 +165,10 @@ fn rdkafka_23_tokens_are_refreshed_without_a_poll() {
         ("sasl.oauthbearer.config", "region"),
     ]);
     let (of_producer, of_consumer) = (mpsc::channel(), mpsc::channel());
-    let _producer: FutureProducer<_> = config.create_with_context(Tokens(of_producer.0, 500)).unwrap();
-    let _consumer: StreamConsumer<_> = config.create_with_context(Tokens(of_consumer.0, 500)).unwrap();
+    let _producer: FutureProducer<_> =
+        config.create_with_context(Tokens(of_producer.0, 500)).unwrap();
+    let _consumer: StreamConsumer<_> =
+        config.create_with_context(Tokens(of_consumer.0, 500)).unwrap();
     for calls in [&of_producer.1, &of_consumer.1].repeat(2) {
         assert_eq!(calls.recv_timeout(LONG).unwrap().as_deref(), Some("region"));
     }
@@ -183,14 +189,16 @@ fn oidc_properties_reach_the_token_endpoint() {
         "sasl.oauthbearer.token.endpoint.url",
         format!("http://{}/token", endpoint.local_addr().unwrap()),
     ));
-    let mut request = std::io::BufRead::lines(std::io::BufReader::new(endpoint.accept().unwrap().0));
+    let mut request =
+        std::io::BufRead::lines(std::io::BufReader::new(endpoint.accept().unwrap().0));
     assert!(request.any(|line| line.unwrap().ends_with("Basic aWQ6c2VjcmV0")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn rdkafka_27_broker_accepts_certificates_and_tokens() {
     let (ca, folder) = (CertificateAuthority::new().unwrap(), tempfile::tempdir().unwrap());
-    let [server, client] = ["CN=broker", "CN=ada"].map(|name| ca.issue(name, &["127.0.0.1"]).unwrap());
+    let [server, client] =
+        ["CN=broker", "CN=ada"].map(|name| ca.issue(name, &["127.0.0.1"]).unwrap());
     let mut settings = BrokerConfig::new(folder.path().join("data"));
     for (key, value) in [
         ("listeners", "PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0"),
@@ -212,22 +220,30 @@ async fn rdkafka_27_broker_accepts_certificates_and_tokens() {
             ("security.protocol", "sasl_ssl"),
             ("sasl.mechanism", "OAUTHBEARER"),
         ]);
-        for (name, pem) in
-            [("ca", ca.certificate()), ("certificate", &client.certificate), ("key", client.key.expose())]
-        {
+        for (name, pem) in [
+            ("ca", ca.certificate()),
+            ("certificate", &client.certificate),
+            ("key", client.key.expose()),
+        ] {
             let path = folder.path().join(name);
             fs::write(&path, pem).unwrap();
-            config
-                .set(format!("ssl.{name}.{form}"), if form == "pem" { pem } else { path.to_str().unwrap() });
+            config.set(
+                format!("ssl.{name}.{form}"),
+                if form == "pem" { pem } else { path.to_str().unwrap() },
+            );
         }
         let admin: AdminClient<_> = config.create_with_context(tokens()).unwrap();
         let created = admin
-            .create_topics(&[NewTopic::new(form, 1, TopicReplication::Fixed(1))], &AdminOptions::new())
+            .create_topics(
+                &[NewTopic::new(form, 1, TopicReplication::Fixed(1))],
+                &AdminOptions::new(),
+            )
             .await;
         assert_eq!(created.unwrap(), [Ok(form.to_owned())]);
         let producer: FutureProducer<_> = config.create_with_context(tokens()).unwrap();
         producer.send(FutureRecord::<(), ()>::to(form), LONG).await.unwrap();
-        let consumer: BaseConsumer<_> = config.set("group.id", "g").create_with_context(tokens()).unwrap();
+        let consumer: BaseConsumer<_> =
+            config.set("group.id", "g").create_with_context(tokens()).unwrap();
         consumer.assign(&[(form.to_owned(), 0, Offset::Beginning)].into_iter().collect()).unwrap();
         assert_eq!(next_offset(&consumer), 0);
     }

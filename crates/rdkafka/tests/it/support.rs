@@ -45,7 +45,11 @@ impl TestCluster {
     }
 
     /// Returns a consumer of the first partitions of `t`.
-    pub(crate) fn consumer(&self, partitions: i32, properties: &[(&str, &str)]) -> BaseConsumer<Recorder> {
+    pub(crate) fn consumer(
+        &self,
+        partitions: i32,
+        properties: &[(&str, &str)],
+    ) -> BaseConsumer<Recorder> {
         let consumer: BaseConsumer<_> =
             self.config(properties).create_with_context(Recorder::default()).unwrap();
         consumer.assign(&list(partitions, Offset::Beginning)).unwrap();
@@ -54,8 +58,10 @@ impl TestCluster {
 
     /// Writes `count` records of `size` bytes to each of the first partitions.
     pub(crate) fn fill(&self, partitions: i32, count: i32, size: usize) {
-        let (producer, value) =
-            (self.producer(&[("batch.size", "10000"), ("enable.idempotence", "true")]), "v".repeat(size));
+        let (producer, value) = (
+            self.producer(&[("batch.size", "10000"), ("enable.idempotence", "true")]),
+            "v".repeat(size),
+        );
         for index in 0..partitions * count {
             producer.send(record(&value).partition(index / count)).unwrap();
         }
@@ -63,7 +69,9 @@ impl TestCluster {
     }
 
     pub(crate) fn committed(&self) -> Offset {
-        first_offset(&self.consumer(0, &[]).committed_offsets(list(1, Offset::Invalid), LONG).unwrap())
+        first_offset(
+            &self.consumer(0, &[]).committed_offsets(list(1, Offset::Invalid), LONG).unwrap(),
+        )
     }
 }
 

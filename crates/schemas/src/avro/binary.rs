@@ -3,7 +3,8 @@
 use crate::codec::{DEPTH_MAX, too_deep};
 use crate::error::{Error, Result};
 
-/// The limit for decoded values per input byte. Nulls and empty records need no bytes, so a few bytes can claim billions of them.
+/// The limit for decoded values per input byte. Nulls and empty records need no bytes, so a few
+/// bytes can claim billions of them.
 const VALUES_PER_BYTE: usize = 8;
 const VALUES_MIN: usize = 1 << 16;
 
@@ -51,7 +52,8 @@ impl<'a> Input<'a> {
 
     #[inline]
     pub(super) fn int(&mut self) -> Result<i32> {
-        i32::try_from(self.long()?).map_err(|_| Error::invalid_record("the number is too large for an int"))
+        i32::try_from(self.long()?)
+            .map_err(|_| Error::invalid_record("the number is too large for an int"))
     }
 
     #[inline]
@@ -77,22 +79,26 @@ impl<'a> Input<'a> {
         if self.is_plain_bytes {
             return Ok(std::mem::take(&mut self.rest));
         }
-        let length =
-            usize::try_from(self.long()?).map_err(|_| Error::invalid_record("a length is negative"))?;
+        let length = usize::try_from(self.long()?)
+            .map_err(|_| Error::invalid_record("a length is negative"))?;
         self.fixed(length)
     }
 
     #[inline]
     pub(super) fn string(&mut self) -> Result<&'a str> {
-        str::from_utf8(self.bytes()?).map_err(|_| Error::invalid_record("the string is not valid UTF-8"))
+        str::from_utf8(self.bytes()?)
+            .map_err(|_| Error::invalid_record("the string is not valid UTF-8"))
     }
 
     /// Reads the index of a union's branch or an enum's symbol.
     #[inline]
     pub(super) fn choice<'c, T>(&mut self, choices: &'c [T]) -> Result<(usize, &'c T)> {
         let index = self.long()?;
-        let chosen = usize::try_from(index).ok().and_then(|index| Some((index, choices.get(index)?)));
-        chosen.ok_or_else(|| Error::invalid_record(format_args!("the union or enum has no index {index}")))
+        let chosen =
+            usize::try_from(index).ok().and_then(|index| Some((index, choices.get(index)?)));
+        chosen.ok_or_else(|| {
+            Error::invalid_record(format_args!("the union or enum has no index {index}"))
+        })
     }
 
     /// Returns the number of items in the next block of an array or a map. 0 is the end.
@@ -106,7 +112,10 @@ impl<'a> Input<'a> {
     }
 
     /// Calls `read` with the index of each item of an array or a map.
-    pub(super) fn items(&mut self, mut read: impl FnMut(&mut Self, usize) -> Result<()>) -> Result<()> {
+    pub(super) fn items(
+        &mut self,
+        mut read: impl FnMut(&mut Self, usize) -> Result<()>,
+    ) -> Result<()> {
         self.nested(0, |input| {
             let mut start = 0;
             while let count @ 1.. = input.block()? {

@@ -1,17 +1,23 @@
-//! Recognises when serde copies data into a buffer of its own, instead of passing it to the Rust type that will hold it.
+//! Recognises when serde copies data into a buffer of its own, instead of passing it to the Rust
+//! type that will hold it.
 //!
-//! The decoder normally compares the name of a union's branch with the name of the Rust type. That is impossible for an `untagged` enum,
-//! for the fields of a struct with `flatten`, and for the content of an enum with `tag`. Serde first buffers their data, which loses the
-//! name of the branch, and later gives it to any type whose fields fit. If the records `Failed` and `Paid` both have only the field `id`,
-//! a failed payment would be read as `Paid`. So the decoder refuses to put such an ambiguous record into serde's buffer.
+//! The decoder normally compares the name of a union's branch with the name of the Rust type. That
+//! is impossible for an `untagged` enum, for the fields of a struct with `flatten`, and for the
+//! content of an enum with `tag`. Serde first buffers their data, which loses the name of the
+//! branch, and later gives it to any type whose fields fit. If the records `Failed` and `Paid` both
+//! have only the field `id`, a failed payment would be read as `Paid`. So the decoder refuses to
+//! put such an ambiguous record into serde's buffer.
 //!
-//! The buffer asks for its data with `deserialize_any`, exactly like `serde_json::Value`, which is harmless and must keep working. Only
-//! the type of the visitor tells them apart. That type is private to serde, and the user chooses the version of serde, so we cannot rely
-//! on its name. Instead, we deserialize one sample type for each of those attributes, once in each process, and note which visitor asks
-//! for the data. A build has only one version of serde, so the user's types use the same visitor.
+//! The buffer asks for its data with `deserialize_any`, exactly like `serde_json::Value`, which is
+//! harmless and must keep working. Only the type of the visitor tells them apart. That type is
+//! private to serde, and the user chooses the version of serde, so we cannot rely on its name.
+//! Instead, we deserialize one sample type for each of those attributes, once in each process, and
+//! note which visitor asks for the data. A build has only one version of serde, so the user's types
+//! use the same visitor.
 //!
-//! If a future serde does not use the same visitor for all samples, we can no longer recognise the buffer. Then every visitor counts as
-//! the buffer. Reading an ambiguous record into a `serde_json::Value` becomes an error, but no record is read as the wrong type.
+//! If a future serde does not use the same visitor for all samples, we can no longer recognise the
+//! buffer. Then every visitor counts as the buffer. Reading an ambiguous record into a
+//! `serde_json::Value` becomes an error, but no record is read as the wrong type.
 
 use std::any::type_name;
 use std::cell::Cell;
@@ -22,7 +28,8 @@ use serde::de::value::{Error as SampleError, MapDeserializer};
 use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
 
-static BUFFER_VISITOR: LazyLock<BufferVisitor> = LazyLock::new(|| BufferVisitor::from_samples(&samples()));
+static BUFFER_VISITOR: LazyLock<BufferVisitor> =
+    LazyLock::new(|| BufferVisitor::from_samples(&samples()));
 
 /// Whether the visitor `V` may be the one that fills serde's buffer.
 pub(super) fn may_buffer<V>() -> bool {
@@ -44,8 +51,9 @@ impl BufferVisitor {
             return Self::Named(first);
         }
         tracing::warn!(
-            "cannot recognise how this version of serde buffers `untagged` and `flatten` types, so an Avro record that also fits another \
-             branch of its union can be read only into a struct or an enum with its name; please report this to Milena"
+            "cannot recognise how this version of serde buffers `untagged` and `flatten` types, \
+             so an Avro record that also fits another branch of its union can be read only into a \
+             struct or an enum with its name; please report this to Milena"
         );
         Self::Unknown
     }
@@ -98,12 +106,14 @@ fn visitor_of_value<T: DeserializeOwned>() -> Option<&'static str> {
 /// Returns the visitor with which `T` reads the first field of a record, which is named `content`.
 fn visitor_of_field<T: DeserializeOwned>() -> Option<&'static str> {
     let visitor = Cell::new(None);
-    let record = MapDeserializer::<_, SampleError>::new(iter::once(("content", VisitorRecorder(&visitor))));
+    let record =
+        MapDeserializer::<_, SampleError>::new(iter::once(("content", VisitorRecorder(&visitor))));
     T::deserialize(record).err()?;
     visitor.get()
 }
 
-/// A deserializer without data. It notes the type name of the visitor that asks for data, and then fails.
+/// A deserializer without data. It notes the type name of the visitor that asks for data, and then
+/// fails.
 struct VisitorRecorder<'a>(&'a Cell<Option<&'static str>>);
 
 impl<'de> Deserializer<'de> for VisitorRecorder<'_> {
@@ -114,7 +124,8 @@ impl<'de> Deserializer<'de> for VisitorRecorder<'_> {
         Err(SampleError::custom("a sample has no data"))
     }
 
-    // The Avro decoder passes itself on in these two cases, so that the data goes to the next visitor. We must note that one too.
+    // The Avro decoder passes itself on in these two cases, so that the data goes to the next
+    // visitor. We must note that one too.
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, SampleError> {
         visitor.visit_some(self)
     }
@@ -170,7 +181,10 @@ mod tests {
             for position in 0..4 {
                 let mut samples = [Some("serde::Buffer"); 4];
                 samples[position] = odd_sample;
-                assert!(BufferVisitor::from_samples(&samples).may_be("shop::AnyVisitor"), "{samples:?}");
+                assert!(
+                    BufferVisitor::from_samples(&samples).may_be("shop::AnyVisitor"),
+                    "{samples:?}"
+                );
             }
         }
         assert!(BufferVisitor::from_samples(&[None; 4]).may_be("shop::AnyVisitor"));

@@ -4,7 +4,8 @@ use std::ptr;
 
 use serde::de::value::{SeqDeserializer, StrDeserializer};
 use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor,
+    DeserializeSeed, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess,
+    Visitor,
 };
 use serde::{Deserialize, forward_to_deserialize_any};
 
@@ -35,7 +36,11 @@ impl<'a, 'de> Decoder<'a, 'de> {
     /// Continues with the branch that the data selects, if the type is a union.
     #[inline]
     fn enter_union(&mut self) -> Result<()> {
-        if let Kind::Union(branches) = &self.node.kind { self.enter_branch(branches) } else { Ok(()) }
+        if let Kind::Union(branches) = &self.node.kind {
+            self.enter_branch(branches)
+        } else {
+            Ok(())
+        }
     }
 
     fn enter_branch(&mut self, branches: &'a [NodeId]) -> Result<()> {
@@ -43,7 +48,8 @@ impl<'a, 'de> Decoder<'a, 'de> {
         Ok(())
     }
 
-    /// Whether the data is the only branch with this simple name. That is the usual case, and needs no search for the best fit.
+    /// Whether the data is the only branch with this simple name. That is the usual case, and needs
+    /// no search for the best fit.
     fn is_only_branch_named(&self, name: &str) -> bool {
         self.branches
             .iter()
@@ -53,8 +59,8 @@ impl<'a, 'de> Decoder<'a, 'de> {
 
     /// Fails if the data is a named branch that does not correspond to the Rust type.
     ///
-    /// Matching fields are not enough. Otherwise `Option<Paid>` would also read the branch `Failed`, and a variant `Event` would read both
-    /// `a.Event` and `b.Event`.
+    /// Matching fields are not enough. Otherwise `Option<Paid>` would also read the branch
+    /// `Failed`, and a variant `Event` would read both `a.Event` and `b.Event`.
     fn check_branch(&self, rust: &RustType) -> Result<()> {
         if !self.node.is_named() || self.branches.is_empty() {
             return Ok(());
@@ -65,22 +71,27 @@ impl<'a, 'de> Decoder<'a, 'de> {
         }
     }
 
-    /// Fails if the data is a record that also has all fields of another branch. This protects Rust types whose name serde does not reveal.
+    /// Fails if the data is a record that also has all fields of another branch. This protects Rust
+    /// types whose name serde does not reveal.
     fn check_distinct(&self, has_field: impl Fn(&[Field], &Field) -> bool) -> Result<()> {
         let Kind::Record(fields) = &self.node.kind else { return Ok(()) };
-        for rival in
-            self.branches.iter().map(|id| &self.nodes[*id]).filter(|rival| !ptr::eq(*rival, self.node))
+        for rival in self
+            .branches
+            .iter()
+            .map(|id| &self.nodes[*id])
+            .filter(|rival| !ptr::eq(*rival, self.node))
         {
             let is_optional = |field: &Field| {
                 self.nodes.branches(&self.nodes[field.node]).any(|node| node.kind == Kind::Null)
             };
             if let Kind::Record(needed) = &rival.kind
-                && needed
-                    .iter()
-                    .all(|field| field.default.is_some() || is_optional(field) || has_field(fields, field))
+                && needed.iter().all(|field| {
+                    field.default.is_some() || is_optional(field) || has_field(fields, field)
+                })
             {
                 return Err(Error::invalid_record(format_args!(
-                    "the data is {}, and a Rust type without a name cannot tell it from {}: use an enum, without `untagged` or `flatten`",
+                    "the data is {}, and a Rust type without a name cannot tell it from {}: use \
+                     an enum, without `untagged` or `flatten`",
                     self.node.name, rival.name
                 )));
             }
@@ -112,7 +123,11 @@ impl<'a, 'de> Decoder<'a, 'de> {
         })
     }
 
-    fn items<T>(self, node: &Node, visit: impl FnOnce(&mut Items<'_, 'de>) -> Result<T>) -> Result<T> {
+    fn items<T>(
+        self,
+        node: &Node,
+        visit: impl FnOnce(&mut Items<'_, 'de>) -> Result<T>,
+    ) -> Result<T> {
         self.input.nested(0, |input| {
             let left = input.block()?;
             let mut access = Items { nodes: self.nodes, node, input, left, index: 0, key: "" };
@@ -151,8 +166,9 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
             Kind::Array(item) => self.items(&nodes[*item], |items| visitor.visit_seq(items)),
             Kind::Map(value) => self.items(&nodes[*value], |items| visitor.visit_map(items)),
             Kind::Record(fields) => {
-                // Serde copies the data of an `untagged` enum into a private buffer, and then takes the first variant that fits, whatever
-                // the name of the branch was. A type such as `serde_json::Value` is harmless, because it gives the record no other meaning.
+                // Serde copies the data of an `untagged` enum into a private buffer, and then takes
+                // the first variant that fits, whatever the name of the branch was. A type such as
+                // `serde_json::Value` is harmless, because it gives the record no other meaning.
                 if self.branches.len() > 1 && buffering::may_buffer::<V>() {
                     self.check_distinct(has_field)?;
                 }
@@ -165,7 +181,11 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
     #[inline]
     fn deserialize_option<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value> {
         self.enter_union()?;
-        if matches!(self.node.kind, Kind::Null) { visitor.visit_none() } else { visitor.visit_some(self) }
+        if matches!(self.node.kind, Kind::Null) {
+            visitor.visit_none()
+        } else {
+            visitor.visit_some(self)
+        }
     }
 
     #[inline]
@@ -273,7 +293,8 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
         visitor.visit_newtype_struct(self)
     }
 
-    /// The variants of a Rust enum stand for the branches of a union, or for the symbols of an Avro enum.
+    /// The variants of a Rust enum stand for the branches of a union, or for the symbols of an Avro
+    /// enum.
     fn deserialize_enum<V: Visitor<'de>>(
         mut self,
         name: &'static str,
@@ -288,20 +309,24 @@ impl<'de> Deserializer<'de> for Decoder<'_, 'de> {
                 return visitor.visit_enum(StrDeserializer::new(self.input.choice(symbols)?.1));
             }
             (Kind::Record(_), Some(name)) if self.is_only_branch_named(name) => {
-                return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
+                return visitor
+                    .visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
             }
             _ => {}
         }
         let (node, (rust_enum, visitor)) = (self.node, variants::inspect(names, visitor)?);
-        let fits =
-            rust_enum.variants.iter().map(|rust| (rust, rust.read_fit(node, self.nodes, self.branches)));
+        let fits = rust_enum
+            .variants
+            .iter()
+            .map(|rust| (rust, rust.read_fit(node, self.nodes, self.branches)));
         if let Some(rust) = best(&node.name, fits)? {
             rust.check_variant(node)?;
             self.check_branch(rust)?;
             let name = rust.variant.unwrap_or_default();
             return visitor.visit_enum(Branch { decoder: Self { branches: &[], ..self }, name });
         }
-        // The visitor either has a variant for all unknown names, or returns an error that lists its variants.
+        // The visitor either has a variant for all unknown names, or returns an error that lists
+        // its variants.
         let Kind::Enum { symbols, default } = &node.kind else {
             return visitor.visit_enum(Branch { decoder: self, name: &node.name });
         };
@@ -332,14 +357,16 @@ struct Fields<'a, 'de> {
 }
 
 impl Fields<'_, '_> {
-    /// Returns the name under which the struct knows the field. Without its alias, a renamed field would be skipped, and read as `None`.
+    /// Returns the name under which the struct knows the field. Without its alias, a renamed field
+    /// would be skipped, and read as `None`.
     #[cold]
     fn rust_name<'f>(&self, field: &'f Field) -> &'f str {
         if self.names.contains(&field.name.as_str()) {
             return &field.name;
         }
         let is_wanted = |alias: &&String| {
-            self.names.contains(&alias.as_str()) && self.all.iter().all(|other| other.name != **alias)
+            self.names.contains(&alias.as_str())
+                && self.all.iter().all(|other| other.name != **alias)
         };
         field.aliases.iter().find(is_wanted).unwrap_or(&field.name)
     }
@@ -357,7 +384,8 @@ impl<'de> MapAccess<'de> for Fields<'_, 'de> {
 
     #[inline]
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        let field = self.rest.split_off_first().ok_or_else(|| Error::invalid_record("no more fields"))?;
+        let field =
+            self.rest.split_off_first().ok_or_else(|| Error::invalid_record("no more fields"))?;
         seed.deserialize(Decoder::new(self.nodes, &self.nodes[field.node], self.input))
             .map_err(|error| error.in_field(&field.name))
     }
@@ -395,7 +423,9 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        (self.left > 0).then(|| self.read(seed).map_err(|error| error.in_item(self.index))).transpose()
+        (self.left > 0)
+            .then(|| self.read(seed).map_err(|error| error.in_item(self.index)))
+            .transpose()
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -438,9 +468,13 @@ impl<'de> VariantAccess<'de> for Branch<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {
-        // A variant without data may stand for a named type, because the name alone is informative. A string or a number would be silently
-        // lost.
-        if self.decoder.node.is_named() { self.decoder.skip() } else { <()>::deserialize(self.decoder) }
+        // A variant without data may stand for a named type, because the name alone is informative.
+        // A string or a number would be silently lost.
+        if self.decoder.node.is_named() {
+            self.decoder.skip()
+        } else {
+            <()>::deserialize(self.decoder)
+        }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
@@ -451,7 +485,11 @@ impl<'de> VariantAccess<'de> for Branch<'_, 'de> {
         self.decoder.deserialize_seq(visitor)
     }
 
-    fn struct_variant<V: Visitor<'de>>(self, names: &'static [&'static str], visitor: V) -> Result<V::Value> {
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        names: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value> {
         Decoder { branches: &[], ..self.decoder }.deserialize_struct("", names, visitor)
     }
 }

@@ -1,7 +1,8 @@
 //! Converts between Avro and plain JSON: logical types are text, and other bytes are base64.
 //!
-//! The value of a union is printed plain if the [`Encoder`] gives that JSON the same branch again, and else as `{"NAME": value}`. For
-//! example, `5` in `["int", "long"]` is an int, so the long 5 is printed as `{"long": 5}`, while the long 5000000000 needs no name.
+//! The value of a union is printed plain if the [`Encoder`] gives that JSON the same branch again,
+//! and else as `{"NAME": value}`. For example, `5` in `["int", "long"]` is an int, so the long 5 is
+//! printed as `{"long": 5}`, while the long 5000000000 needs no name.
 
 use std::borrow::Cow;
 
@@ -12,12 +13,13 @@ use super::binary::{Input, write_bytes, write_count, write_long};
 use super::logical::Logical;
 use super::nodes::{Field, Kind, Node, NodeId, Nodes, Type};
 use crate::codec::{
-    BYTES_KEY, DEPTH_MAX, JsonOutput, escape_key, escaped_bytes, json_object, mismatch, narrow_float,
-    output_limit, too_deep, too_large, unescape_key,
+    BYTES_KEY, DEPTH_MAX, JsonOutput, escape_key, escaped_bytes, json_object, mismatch,
+    narrow_float, output_limit, too_deep, too_large, unescape_key,
 };
 use crate::error::{Error, Result};
 
-/// In a larger union, the printer names a branch without trying the others, which bounds its time for each value.
+/// In a larger union, the printer names a branch without trying the others, which bounds its time
+/// for each value.
 const TRIED_BRANCHES_MAX: usize = 16;
 
 pub(super) fn print(nodes: &Nodes, input: &mut Input<'_>, out: &mut Vec<u8>) -> Result<()> {
@@ -68,13 +70,23 @@ impl Printer<'_> {
         }
     }
 
-    fn between(&mut self, [open, close]: [u8; 2], print: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+    fn between(
+        &mut self,
+        [open, close]: [u8; 2],
+        print: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
         self.json.out.push(open);
         print(self).map(|()| self.json.out.push(close))
     }
 
-    /// Whether the plain JSON of the value at `input` could be taken for another branch, or for the name of one.
-    fn needs_name(&mut self, branches: &[NodeId], index: usize, mut input: Input<'_>) -> Result<bool> {
+    /// Whether the plain JSON of the value at `input` could be taken for another branch, or for the
+    /// name of one.
+    fn needs_name(
+        &mut self,
+        branches: &[NodeId],
+        index: usize,
+        mut input: Input<'_>,
+    ) -> Result<bool> {
         let (nodes, node) = (self.nodes, &self.nodes[branches[index]]);
         let all = || branches.iter().map(|id| &nodes[*id]);
         let is_name = |key: &str| key == BYTES_KEY || all().any(|branch| branch.name == key);
@@ -112,7 +124,9 @@ impl Printer<'_> {
     }
 
     fn bytes(&mut self, node: &Node, bytes: &[u8]) -> Result<()> {
-        let Some(logical) = node.logical else { return self.json.value(BASE64_STANDARD.encode(bytes)) };
+        let Some(logical) = node.logical else {
+            return self.json.value(BASE64_STANDARD.encode(bytes));
+        };
         match logical.print_bytes(bytes) {
             Some(text) => self.json.value(text),
             None => self.json.escape(bytes),
@@ -128,10 +142,12 @@ fn has_choice(nodes: &Nodes, branches: &[NodeId]) -> bool {
 /// Writes JSON as Avro.
 pub(super) struct Encoder<'a> {
     nodes: &'a Nodes,
-    /// A default has the form of the specification: no text for logical types, and a character for each byte.
+    /// A default has the form of the specification: no text for logical types, and a character for
+    /// each byte.
     is_in_default: bool,
     depth: usize,
-    /// Limits the work of one conversion, because nested unions and defaults can take exponential time.
+    /// Limits the work of one conversion, because nested unions and defaults can take exponential
+    /// time.
     steps_left: usize,
     limit: usize,
 }
@@ -155,11 +171,17 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    pub(super) fn encode_default(&mut self, node: &Node, default: &Value, out: &mut Vec<u8>) -> Result<()> {
+    pub(super) fn encode_default(
+        &mut self,
+        node: &Node,
+        default: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<()> {
         let was_in_default = std::mem::replace(&mut self.is_in_default, true);
         let result = self.encode(node, default, out);
         self.is_in_default = was_in_default;
-        result.map_err(|error| if was_in_default { error } else { error.context("invalid default") })
+        result
+            .map_err(|error| if was_in_default { error } else { error.context("invalid default") })
     }
 
     pub(super) fn encode(&mut self, node: &Node, value: &Value, out: &mut Vec<u8>) -> Result<()> {
@@ -199,7 +221,9 @@ impl<'a> Encoder<'a> {
                 }
                 out.extend((!members.is_empty()).then_some(0));
             }
-            _ => self.encode_scalar(node, value, out).ok_or_else(|| mismatch(&describe(node), value))?,
+            _ => self
+                .encode_scalar(node, value, out)
+                .ok_or_else(|| mismatch(&describe(node), value))?,
         }
         Ok(())
     }
@@ -231,7 +255,9 @@ impl<'a> Encoder<'a> {
             Kind::Float => out.extend(narrow_float(float()?)?.to_le_bytes()),
             Kind::Double => out.extend(float()?.to_le_bytes()),
             Kind::Bytes => write_bytes(&bytes(None)?, out),
-            Kind::Fixed(size) => out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?),
+            Kind::Fixed(size) => {
+                out.extend(bytes(Some(*size)).filter(|bytes| bytes.len() == *size)?)
+            }
             Kind::String if value.is_object() => write_bytes(&bytes(None)?, out),
             Kind::String => write_bytes(value.as_str()?.as_bytes(), out),
             Kind::Enum { symbols, .. } => {
@@ -251,9 +277,11 @@ impl<'a> Encoder<'a> {
         let nodes = self.nodes;
         self.steps_left = self.steps_left.saturating_sub(fields.len() / 8);
         if !self.is_in_default
-            && fields.iter().filter(|field| members.contains_key(&field.name)).count() < members.len()
+            && fields.iter().filter(|field| members.contains_key(&field.name)).count()
+                < members.len()
         {
-            let unknown = members.keys().find(|name| fields.iter().all(|field| field.name != **name));
+            let unknown =
+                members.keys().find(|name| fields.iter().all(|field| field.name != **name));
             return Err(Error::invalid_record("the schema has no such field")
                 .in_field(unknown.map_or("", String::as_str)));
         }
@@ -267,15 +295,22 @@ impl<'a> Encoder<'a> {
         Ok(())
     }
 
-    /// Writes the branch that the value names, or else the most natural one that fits, and returns its index.
-    fn encode_union(&mut self, branches: &[NodeId], value: &Value, out: &mut Vec<u8>) -> Result<usize> {
+    /// Writes the branch that the value names, or else the most natural one that fits, and returns
+    /// its index.
+    fn encode_union(
+        &mut self,
+        branches: &[NodeId],
+        value: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<usize> {
         let (nodes, start) = (self.nodes, out.len());
         let all = || branches.iter().map(|id| &nodes[*id]).enumerate();
         let wrapper = value.as_object().filter(|members| members.len() == 1 && !self.is_in_default);
-        let named = all()
-            .filter_map(|(index, node)| Some((index, node, wrapper?.get(&node.name)?, Preference::Named)));
-        let plain =
-            all().filter_map(|(index, node)| Some((index, node, value, Preference::of(node, value)?)));
+        let named = all().filter_map(|(index, node)| {
+            Some((index, node, wrapper?.get(&node.name)?, Preference::Named))
+        });
+        let plain = all()
+            .filter_map(|(index, node)| Some((index, node, value, Preference::of(node, value)?)));
         self.steps_left = self.steps_left.saturating_sub(branches.len() / 8);
         let (mut chosen, mut rival, mut inner_error) = (None, None, None);
         for (index, node, value, preference) in named.chain(plain) {
@@ -288,12 +323,14 @@ impl<'a> Encoder<'a> {
             match self.encode(node, value, out) {
                 Ok(()) => {
                     out.drain(start..end);
-                    rival = chosen.replace((index, preference)).filter(|(_, earlier)| *earlier == preference);
+                    rival = chosen
+                        .replace((index, preference))
+                        .filter(|(_, earlier)| *earlier == preference);
                     continue;
                 }
                 Err(error) if self.steps_left == 0 => return Err(error),
-                // A value that names its branch must fit that branch. Otherwise `{"bytes": "99"}`, which is too large for a one-digit
-                // decimal, could be written as a map of strings.
+                // A value that names its branch must fit that branch. Otherwise `{"bytes": "99"}`,
+                // which is too large for a one-digit decimal, could be written as a map of strings.
                 Err(error) if preference == Preference::Named && has_choice(nodes, branches) => {
                     return Err(error);
                 }
@@ -307,11 +344,15 @@ impl<'a> Encoder<'a> {
             (Some((second, _)), Some((first, _))) => {
                 let [first, second] = [first, second].map(|index| &nodes[branches[index]].name);
                 Err(Error::invalid_record(format_args!(
-                    "the value fits both {first} and {second}: name its branch, as in {{\"{first}\": ...}}"
+                    "the value fits both {first} and {second}: name its branch, as in \
+                     {{\"{first}\": ...}}"
                 )))
             }
             (None, _) => Err(inner_error.unwrap_or_else(|| {
-                mismatch(&Vec::from_iter(all().take(20).map(|(_, node)| describe(node))).join(" or "), value)
+                mismatch(
+                    &Vec::from_iter(all().take(20).map(|(_, node)| describe(node))).join(" or "),
+                    value,
+                )
             })),
         }
     }
@@ -322,11 +363,13 @@ impl<'a> Encoder<'a> {
 enum Preference {
     /// The value is `{"NAME": value}`, as in Avro's own JSON encoding.
     Named,
-    /// JSON has this type itself. The order of [`Type`] puts an int before a long, a double before a float, and a record before a map.
+    /// JSON has this type itself. The order of [`Type`] puts an int before a long, a double before
+    /// a float, and a record before a map.
     Direct(Type),
     /// A text that is a symbol, a date, a decimal or NaN.
     Parsed,
-    /// The last choice, because text is seldom meant as base64, and a number is seldom meant as a decimal.
+    /// The last choice, because text is seldom meant as base64, and a number is seldom meant as a
+    /// decimal.
     Bytes,
 }
 
@@ -353,10 +396,11 @@ impl Preference {
 
 fn describe(node: &Node) -> Cow<'_, str> {
     match (&node.kind, node.logical) {
-        (_, Some(Logical::Decimal { precision, scale })) => {
-            format!("a decimal in a string, with at most {precision} digits, {scale} of them after the point")
-                .into()
-        }
+        (_, Some(Logical::Decimal { precision, scale })) => format!(
+            "a decimal in a string, with at most {precision} digits, {scale} of them after \
+                the point"
+        )
+        .into(),
         (_, Some(logical)) => format!("a text like \"{}\"", logical.example()).into(),
         (Kind::Enum { symbols, .. }, _) => {
             format!("one of {}", symbols[..symbols.len().min(20)].join(", ")).into()
@@ -382,10 +426,12 @@ pub(super) fn check_defaults(nodes: &Nodes) -> Result<()> {
 }
 
 pub(super) fn example(nodes: &Nodes) -> String {
-    example_of(nodes, nodes.root(), &mut Vec::new(), &mut 10_000).unwrap_or_else(|| "null".to_owned())
+    example_of(nodes, nodes.root(), &mut Vec::new(), &mut 10_000)
+        .unwrap_or_else(|| "null".to_owned())
 }
 
-/// Returns `None` for a record within itself, so that a union takes another branch, and an array stays empty.
+/// Returns `None` for a record within itself, so that a union takes another branch, and an array
+/// stays empty.
 fn example_of<'a>(
     nodes: &'a Nodes,
     node: &'a Node,
@@ -411,7 +457,9 @@ fn example_of<'a>(
         Kind::Fixed(size) => {
             (*size <= 1_024).then(|| format!("\"{}\"", BASE64_STANDARD.encode(vec![0; *size])))
         }
-        Kind::Enum { symbols, .. } => symbols.first().map(|symbol| Value::from(symbol.as_str()).to_string()),
+        Kind::Enum { symbols, .. } => {
+            symbols.first().map(|symbol| Value::from(symbol.as_str()).to_string())
+        }
         Kind::Array(item) => Some(format!("[{}]", inner(*item).unwrap_or_default())),
         Kind::Map(value) => Some(json_object(inner(*value).map(|json| ("key", json)))),
         Kind::Union(branches) => {
@@ -428,7 +476,8 @@ fn example_of<'a>(
             }
         }
         Kind::Record(fields) => {
-            let members = fields.iter().map(|field| Some((field.name.as_str(), inner(field.node)?)));
+            let members =
+                fields.iter().map(|field| Some((field.name.as_str(), inner(field.node)?)));
             members.collect::<Option<Vec<_>>>().map(json_object)
         }
     };

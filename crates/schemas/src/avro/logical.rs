@@ -65,12 +65,16 @@ impl Logical {
     /// Returns `None` for a number outside the calendar.
     pub(super) fn print_number(self, number: i64) -> Option<String> {
         let nanos = i128::from(number) * self.unit_nanos();
-        // The library's `Timestamp` ends a day before 9999-12-31, which databases use for "no end". Its civil types reach that day.
+        // The library's `Timestamp` ends a day before 9999-12-31, which databases use for "no end".
+        // Its civil types reach that day.
         let seconds = i64::try_from(nanos / 1_000_000_000).ok()?;
-        let civil = EPOCH.checked_add(SignedDuration::new(seconds, (nanos % 1_000_000_000) as i32)).ok()?;
+        let civil =
+            EPOCH.checked_add(SignedDuration::new(seconds, (nanos % 1_000_000_000) as i32)).ok()?;
         match self {
             Self::Date => Some(civil.date().to_string()),
-            Self::Time { .. } if (0..DAY_NANOS.into()).contains(&nanos) => Some(civil.time().to_string()),
+            Self::Time { .. } if (0..DAY_NANOS.into()).contains(&nanos) => {
+                Some(civil.time().to_string())
+            }
             Self::Timestamp { is_local: false, .. } => Some(format!("{civil}Z")),
             Self::Timestamp { is_local: true, .. } => Some(civil.to_string()),
             _ => None,
@@ -80,20 +84,23 @@ impl Logical {
     /// Returns `None` if the text is invalid, or more precise than the type.
     pub(super) fn parse_number(self, text: &str) -> Option<i64> {
         let since_epoch = |civil: DateTime| civil.duration_since(EPOCH);
-        // The library's parsers would drop the parts that their type lacks: an offset, a date or a time.
+        // The library's parsers would drop the parts that their type lacks: an offset, a date or a
+        // time.
         let is_clock = |text: &str| {
-            text.contains(':') && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte))
+            text.contains(':')
+                && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte))
         };
         let duration: SignedDuration = match self {
-            Self::Date => {
-                since_epoch(text.parse::<Date>().ok().filter(|date| date.to_string() == text)?.into())
-            }
+            Self::Date => since_epoch(
+                text.parse::<Date>().ok().filter(|date| date.to_string() == text)?.into(),
+            ),
             Self::Time { .. } if is_clock(text) => {
                 text.parse::<Time>().ok()?.duration_since(Time::midnight())
             }
             Self::Timestamp { is_local: false, .. } => {
                 let pieces = Pieces::parse(text).ok()?;
-                let offset = SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
+                let offset =
+                    SignedDuration::from_secs(pieces.to_numeric_offset()?.seconds().into());
                 since_epoch(pieces.date().to_datetime(pieces.time()?)) - offset
             }
             Self::Timestamp { is_local: true, .. } if is_clock(text.split_once(['T', ' '])?.1) => {
@@ -127,8 +134,8 @@ impl Logical {
         }
     }
 
-    /// Converts text to bytes. `size` is the length if the type is a `fixed`. Returns `None` if the text is invalid or digits would be
-    /// lost.
+    /// Converts text to bytes. `size` is the length if the type is a `fixed`. Returns `None` if the
+    /// text is invalid or digits would be lost.
     pub(super) fn parse_bytes(self, text: &str, size: Option<usize>) -> Option<Vec<u8>> {
         match self {
             Self::Decimal { precision, scale } => {
@@ -136,8 +143,8 @@ impl Logical {
                 let is_zero = number.sign() == num_bigint::Sign::NoSign;
                 (is_zero || number.magnitude().to_string().len() <= precision).then_some(())?;
                 let bytes = number.to_signed_bytes_be();
-                let padding =
-                    size.map_or(Some(0), |size| size.min(DECIMAL_BYTES_MAX).checked_sub(bytes.len()))?;
+                let padding = size
+                    .map_or(Some(0), |size| size.min(DECIMAL_BYTES_MAX).checked_sub(bytes.len()))?;
                 let sign = if number.sign() == num_bigint::Sign::Minus { 0xff } else { 0 };
                 Some([vec![sign; padding], bytes].concat())
             }
@@ -146,7 +153,10 @@ impl Logical {
                 let (scale, mut out) =
                     (text.split_once('.').map_or(0, |(_, fraction)| fraction.len()), Vec::new());
                 write_bytes(&parse_decimal(text, scale)?.to_signed_bytes_be(), &mut out);
-                write_long(i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?.into(), &mut out);
+                write_long(
+                    i32::try_from(scale).ok()?.checked_sub(exponent.parse().ok()?)?.into(),
+                    &mut out,
+                );
                 Some(out)
             }
             Self::Uuid => Uuid::try_parse(text).ok().map(|uuid| uuid.as_bytes().to_vec()),
@@ -154,7 +164,11 @@ impl Logical {
                 let (months, rest) = text.strip_prefix('P')?.strip_suffix('S')?.split_once('M')?;
                 let (days, seconds) = rest.split_once("DT")?;
                 let millis = u32::try_from(parse_decimal(seconds, 3)?).ok()?;
-                Some([months.parse().ok()?, days.parse().ok()?, millis].map(u32::to_le_bytes).concat())
+                Some(
+                    [months.parse().ok()?, days.parse().ok()?, millis]
+                        .map(u32::to_le_bytes)
+                        .concat(),
+                )
             }
             _ => None,
         }
@@ -172,7 +186,8 @@ fn print_decimal(bytes: &[u8], scale: usize) -> Option<String> {
 /// Returns the number times 10 to the power of `scale`.
 fn parse_decimal(text: &str, scale: usize) -> Option<BigInt> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let (fraction, digits) = (fraction.trim_end_matches('0'), whole.strip_prefix('-').unwrap_or(whole));
+    let (fraction, digits) =
+        (fraction.trim_end_matches('0'), whole.strip_prefix('-').unwrap_or(whole));
     let is_valid = text.len() <= 3 * DECIMAL_BYTES_MAX
         && fraction.len() <= scale
         && !digits.is_empty()

@@ -1,8 +1,10 @@
 //! Decides which Avro type stands for a Rust type, or for a type of another version of the schema.
 //!
-//! A position in a union means nothing outside of its own schema. If `[Created, Paid]` becomes `[Created, Failed, Paid]`, which is a
-//! compatible change, a program that wrote "the second branch" would turn each payment into a failure. So each candidate gets a [`Fit`]
-//! from its name or its type alone, and [`best`] selects the closest one. A tie is an error, because only the position could break it.
+//! A position in a union means nothing outside of its own schema. If `[Created, Paid]` becomes
+//! `[Created, Failed, Paid]`, which is a compatible change, a program that wrote "the second
+//! branch" would turn each payment into a failure. So each candidate gets a [`Fit`] from its name
+//! or its type alone, and [`best`] selects the closest one. A tie is an error, because only the
+//! position could break it.
 
 use std::fmt;
 
@@ -15,12 +17,14 @@ pub(crate) enum Fit {
     VariantName(NameFit),
     TypeName(NameFit),
     SameType,
-    /// A promotion, such as that of an int to a long. The order of [`Type`] prefers the target that keeps the most digits.
+    /// A promotion, such as that of an int to a long. The order of [`Type`] prefers the target that
+    /// keeps the most digits.
     Promotion(Type),
     /// A named type for a Rust value that cannot name it, such as a `fixed` for bytes.
     Unnamed,
-    /// Only the content of a variant has the name of the type, and the variant's own name would be lost. `Paid(OrderPaid)` says nothing
-    /// that the branch `OrderPaid` does not say, but `Refunded(OrderPaid)` would turn a refund into a payment.
+    /// Only the content of a variant has the name of the type, and the variant's own name would be
+    /// lost. `Paid(OrderPaid)` says nothing that the branch `OrderPaid` does not say, but
+    /// `Refunded(OrderPaid)` would turn a refund into a payment.
     ReusedContent,
 }
 
@@ -49,13 +53,15 @@ pub(super) fn best<T>(
     }
     if is_tied {
         return Err(Error::invalid_record(format_args!(
-            "{wanted} has more than one match: use the full name of the Avro type to tell them apart"
+            "{wanted} has more than one match: use the full name of the Avro type to tell them \
+             apart"
         )));
     }
     Ok(best.map(|(candidate, _)| candidate))
 }
 
-/// Returns how the type `to` of one schema matches the type `from` of another, by the specification. Their content may still differ.
+/// Returns how the type `to` of one schema matches the type `from` of another, by the
+/// specification. Their content may still differ.
 #[inline]
 pub(crate) fn schema_fit(from: &Node, to: &Node) -> Option<Fit> {
     if from.type_of() != to.type_of() {
@@ -69,12 +75,14 @@ pub(crate) fn schema_fit(from: &Node, to: &Node) -> Option<Fit> {
     }
 }
 
-/// What serde reveals about a Rust value. For `Event::Paid(OrderPaid { .. })`, that is the variant `Paid`, the name `OrderPaid`, and a record.
+/// What serde reveals about a Rust value. For `Event::Paid(OrderPaid { .. })`, that is the variant
+/// `Paid`, the name `OrderPaid`, and a record.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RustType {
     pub(super) variant: Option<&'static str>,
     pub(super) name: Option<&'static str>,
-    /// `None` for a unit variant, which matches only by its name. Otherwise each misspelled symbol would be written as null.
+    /// `None` for a unit variant, which matches only by its name. Otherwise each misspelled symbol
+    /// would be written as null.
     pub(super) avro: Option<Type>,
 }
 
@@ -101,7 +109,8 @@ impl RustType {
         self.fit(node).or_else(|| self.avro?.is_promotable_to(to).then_some(Fit::Promotion(to)))
     }
 
-    /// Refuses [`Fit::ReusedContent`]. It counts as a match until here, so that `#[serde(other)]` cannot hide the error.
+    /// Refuses [`Fit::ReusedContent`]. It counts as a match until here, so that `#[serde(other)]`
+    /// cannot hide the error.
     #[inline]
     pub(super) fn check_variant(&self, node: &Node) -> Result<()> {
         if self.fit(node) == Some(Fit::ReusedContent) { Err(self.mismatch(node)) } else { Ok(()) }
@@ -111,13 +120,15 @@ impl RustType {
     pub(super) fn mismatch(&self, node: &Node) -> Error {
         let name = &node.name;
         Error::invalid_record(format_args!(
-            "the Avro type {name} does not match {self}: if they mean the same, add #[serde(rename = \"{name}\")]"
+            "the Avro type {name} does not match {self}: if they mean the same, add \
+             #[serde(rename = \"{name}\")]"
         ))
     }
 
     /// Returns how this variant matches `node`, which is one of `branches`.
     pub(super) fn read_fit(&self, node: &Node, nodes: &Nodes, branches: &[NodeId]) -> Option<Fit> {
-        let promotion = self.avro.filter(|to| node.type_of().is_promotable_to(*to)).map(Fit::Promotion);
+        let promotion =
+            self.avro.filter(|to| node.type_of().is_promotable_to(*to)).map(Fit::Promotion);
         let is_named = |id: &NodeId| matches!(self.fit(&nodes[*id]), Some(Fit::VariantName(_)));
         match self.fit(node).or(promotion)? {
             // For an enum, a unit variant stands for one symbol, and not for the branch.
@@ -165,7 +176,11 @@ fn name_fit(name: &str, node: &Node) -> Option<NameFit> {
         Some(NameFit::Full)
     } else if simple_name == name {
         Some(NameFit::Simple)
-    } else if node.aliases.iter().any(|alias| alias == name || alias.rsplit('.').next() == Some(name)) {
+    } else if node
+        .aliases
+        .iter()
+        .any(|alias| alias == name || alias.rsplit('.').next() == Some(name))
+    {
         Some(NameFit::SimpleAlias)
     } else {
         let is_null = matches!(node.kind, Kind::Null) && name == "None";

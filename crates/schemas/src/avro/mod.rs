@@ -1,8 +1,10 @@
-//! Avro. The parser turns a schema into a table of [`Nodes`], on which all readers and writers work. `matching.rs` selects branches.
+//! Avro. The parser turns a schema into a table of [`Nodes`], on which all readers and writers
+//! work. `matching.rs` selects branches.
 //!
-//! The crate `apache-avro` is not used, because each of its parts breaks a rule of ours. Its writer selects a branch by the position of
-//! a Rust variant. Its reader allocates for the lengths that the data claims. Its parser refuses names that registries serve, which
-//! only a setting for the whole process can change.
+//! The crate `apache-avro` is not used, because each of its parts breaks a rule of ours. Its writer
+//! selects a branch by the position of a Rust variant. Its reader allocates for the lengths that
+//! the data claims. Its parser refuses names that registries serve, which only a setting for the
+//! whole process can change.
 
 mod binary;
 mod buffering;
@@ -45,7 +47,9 @@ impl WrittenVariants {
 
 impl AvroSchema {
     pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Self> {
-        Ok(Self { nodes: parser::parse(references.iter().map(|(_, text)| text.as_str()).chain([text]))? })
+        Ok(Self {
+            nodes: parser::parse(references.iter().map(|(_, text)| text.as_str()).chain([text]))?,
+        })
     }
 
     /// Whether the schema is just `"bytes"`. Confluent writes such data without its length.
@@ -84,8 +88,8 @@ impl AvroSchema {
 
     /// Appends the payload for a value of a program that has this schema.
     ///
-    /// Only the program's own schema says what its types mean. So for another version, the value is written with this schema first, and
-    /// then converted by the same rules as for a reader.
+    /// Only the program's own schema says what its types mean. So for another version, the value is
+    /// written with this schema first, and then converted by the same rules as for a reader.
     #[inline]
     pub(crate) fn write<T: Serialize + ?Sized>(
         &self,
@@ -94,15 +98,16 @@ impl AvroSchema {
         value: &T,
         out: &mut Vec<u8>,
     ) -> Result<()> {
-        let (own, start) = (OwnSchema { nodes: &self.nodes, first_variants: &variants.0 }, out.len());
+        let (own, start) =
+            (OwnSchema { nodes: &self.nodes, first_variants: &variants.0 }, out.len());
         value.serialize(ValueWriter::new(&own, self.nodes.root(), out))?;
         if let Some(latest) = latest {
             let mut resolver = Resolver::new(&self.nodes, &latest.nodes, Loss::Refused);
             let converted = resolver.resolve(Input::new(&out[start..], false));
             out.truncate(start);
-            out.extend(
-                converted.map_err(|error| error.context("cannot convert the value to the latest version"))?,
-            );
+            out.extend(converted.map_err(|error| {
+                error.context("cannot convert the value to the latest version")
+            })?);
         }
         latest.unwrap_or(self).finish_payload(out, start);
         Ok(())
@@ -111,7 +116,8 @@ impl AvroSchema {
     /// Removes the length from the data at `start`, if the schema is `"bytes"`.
     fn finish_payload(&self, out: &mut Vec<u8>, start: usize) {
         if self.is_plain_bytes() {
-            let length_bytes = out[start..].iter().position(|byte| *byte < 0x80).map_or(0, |last| last + 1);
+            let length_bytes =
+                out[start..].iter().position(|byte| *byte < 0x80).map_or(0, |last| last + 1);
             out.drain(start..start + length_bytes);
         }
     }

@@ -70,7 +70,8 @@ pub(crate) struct Field {
 impl Field {
     /// Returns the index of the field with this name, or else with this alias.
     pub(super) fn position(fields: &[Self], name: &str) -> Option<usize> {
-        let by_alias = || fields.iter().position(|field| field.aliases.iter().any(|alias| alias == name));
+        let by_alias =
+            || fields.iter().position(|field| field.aliases.iter().any(|alias| alias == name));
         fields.iter().position(|field| field.name == name).or_else(by_alias)
     }
 }
@@ -88,7 +89,13 @@ pub(crate) struct Node {
 
 impl Node {
     pub(super) const fn unnamed(kind: Kind) -> Self {
-        Self { kind, logical: None, name: String::new(), simple_name: String::new(), aliases: Vec::new() }
+        Self {
+            kind,
+            logical: None,
+            name: String::new(),
+            simple_name: String::new(),
+            aliases: Vec::new(),
+        }
     }
 
     #[inline]
@@ -116,7 +123,8 @@ impl Node {
         matches!(self.type_of(), Type::Record | Type::Enum | Type::Fixed)
     }
 
-    /// Whether it is a record for the Rust newtype with this name, as the crate `apache-avro` derives it.
+    /// Whether it is a record for the Rust newtype with this name, as the crate `apache-avro`
+    /// derives it.
     pub(crate) fn is_newtype(&self, name: &str) -> bool {
         matches!(&self.kind, Kind::Record(fields) if fields.len() == 1) && self.simple_name == name
     }
@@ -145,8 +153,11 @@ impl Nodes {
 
     /// Returns the branches of a union, or else the type itself.
     pub(crate) fn branches<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Node> {
-        let (ids, itself) =
-            if let Kind::Union(ids) = &node.kind { (&ids[..], None) } else { (&[][..], Some(node)) };
+        let (ids, itself) = if let Kind::Union(ids) = &node.kind {
+            (&ids[..], None)
+        } else {
+            (&[][..], Some(node))
+        };
         ids.iter().map(|id| &self[*id]).chain(itself)
     }
 }

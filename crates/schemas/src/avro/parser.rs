@@ -1,7 +1,8 @@
 //! [`Parser`]: turns the JSON of a schema into [`Nodes`].
 //!
-//! It accepts what Java's parser accepts without name validation, because registries serve such schemas: Debezium, for example, can
-//! make the namespace `my-db.public.t` from a table. [`check_names`] has the stricter rules for a schema that is being registered.
+//! It accepts what Java's parser accepts without name validation, because registries serve such
+//! schemas: Debezium, for example, can make the namespace `my-db.public.t` from a table.
+//! [`check_names`] has the stricter rules for a schema that is being registered.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,7 +14,8 @@ use crate::codec::{check_name, parse_schema_json};
 use crate::error::{Error, Result};
 use crate::schema::Format;
 
-/// Limits the memory for aliases and forward references. Each takes only a few bytes in the schema, but gets its own copy of a namespace.
+/// Limits the memory for aliases and forward references. Each takes only a few bytes in the schema,
+/// but gets its own copy of a namespace.
 const EXTRA_NAMES_MAX: usize = 5_000;
 
 /// The last text is the root. Each text can use the named types of the others.
@@ -68,7 +70,13 @@ impl Parser {
 
     fn add(&mut self, name: &str, logical: Option<Logical>, kind: Kind) -> NodeId {
         let simple_name = name.rsplit('.').next().unwrap_or_default().to_owned();
-        self.nodes.push(Node { kind, logical, name: name.to_owned(), simple_name, aliases: Vec::new() });
+        self.nodes.push(Node {
+            kind,
+            logical,
+            name: name.to_owned(),
+            simple_name,
+            aliases: Vec::new(),
+        });
         NodeId(self.nodes.len() - 1)
     }
 
@@ -80,7 +88,10 @@ impl Parser {
     }
 
     fn parse_union(&mut self, branches: &[Value], namespace: &str) -> Result<NodeId> {
-        let ids = branches.iter().map(|branch| self.parse(branch, namespace)).collect::<Result<Vec<_>>>()?;
+        let ids = branches
+            .iter()
+            .map(|branch| self.parse(branch, namespace))
+            .collect::<Result<Vec<_>>>()?;
         if ids.iter().any(|id| matches!(self.nodes[id.0].kind, Kind::Union(_))) {
             return Err(Error::invalid_schema("a union contains a union"));
         }
@@ -88,7 +99,8 @@ impl Parser {
         Ok(self.add("union", None, Kind::Union(ids)))
     }
 
-    /// Resolves the name of a type. As in Java, it is looked up in the current namespace, and then without a namespace.
+    /// Resolves the name of a type. As in Java, it is looked up in the current namespace, and then
+    /// without a namespace.
     fn refer_to(&mut self, name: &str, namespace: &str) -> Result<NodeId> {
         let full_name = qualify(name, namespace)?;
         let defined = self.defined.get(&full_name).or_else(|| self.defined.get(name));
@@ -110,7 +122,9 @@ impl Parser {
         self.defined.insert(name.clone(), id);
         let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
         let kind = match keyword {
-            "fixed" => Kind::Fixed(attribute(schema, "size", |size| size.as_u64()?.try_into().ok())?),
+            "fixed" => {
+                Kind::Fixed(attribute(schema, "size", |size| size.as_u64()?.try_into().ok())?)
+            }
             "enum" => parse_enum(schema)?,
             _ => Kind::Record(self.parse_fields(schema, namespace)?),
         };
@@ -118,7 +132,8 @@ impl Parser {
         self.aliases += aliases.len();
         self.check_extra_names()?;
         let node = &mut self.nodes[id.0];
-        node.aliases = aliases.iter().map(|alias| qualify(alias, namespace)).collect::<Result<_>>()?;
+        node.aliases =
+            aliases.iter().map(|alias| qualify(alias, namespace)).collect::<Result<_>>()?;
         (node.logical, node.kind) = (logical_type_of(schema, &kind), kind);
         Ok(id)
     }
@@ -161,14 +176,18 @@ fn parse_enum(schema: &Value) -> Result<Kind> {
     symbols.iter().try_for_each(|symbol| check_name(symbol))?;
     check_unique("symbol", symbols.iter())?;
     match schema["default"].as_str().map(str::to_owned) {
-        Some(default) if !symbols.contains(&default) => {
-            Err(Error::invalid_schema(format_args!("the default `{default}` is not a symbol of its enum")))
-        }
+        Some(default) if !symbols.contains(&default) => Err(Error::invalid_schema(format_args!(
+            "the default `{default}` is not a symbol of its enum"
+        ))),
         default => Ok(Kind::Enum { symbols, default }),
     }
 }
 
-fn attribute<'a, T>(object: &'a Value, key: &str, read: impl Fn(&'a Value) -> Option<T>) -> Result<T> {
+fn attribute<'a, T>(
+    object: &'a Value,
+    key: &str,
+    read: impl Fn(&'a Value) -> Option<T>,
+) -> Result<T> {
     let invalid = || format!("`{key}` is missing or invalid in {:.100}", object.to_string());
     object.get(key).and_then(read).ok_or_else(|| Error::invalid_schema(invalid()))
 }
@@ -203,12 +222,17 @@ pub(super) fn check_names(nodes: &Nodes) -> Result<()> {
     let check = |name: &str| {
         let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let invalid =
-            || format!("invalid name `{name}`: use A-Z a-z 0-9 and _, and do not begin with a digit");
+        let invalid = || {
+            format!("invalid name `{name}`: use A-Z a-z 0-9 and _, and do not begin with a digit")
+        };
         if is_valid { Ok(()) } else { Err(Error::invalid_schema(invalid())) }
     };
     for node in &nodes.all {
-        node.aliases.iter().chain([&node.name]).flat_map(|name| name.split('.')).try_for_each(check)?;
+        node.aliases
+            .iter()
+            .chain([&node.name])
+            .flat_map(|name| name.split('.'))
+            .try_for_each(check)?;
         match &node.kind {
             Kind::Record(fields) => fields.iter().try_for_each(|field| check(&field.name))?,
             Kind::Enum { symbols, .. } => symbols.iter().try_for_each(|symbol| check(symbol))?,
@@ -218,10 +242,12 @@ pub(super) fn check_names(nodes: &Nodes) -> Result<()> {
     Ok(())
 }
 
-/// Returns the logical type of a schema. By the specification, an unknown or invalid one is ignored.
+/// Returns the logical type of a schema. By the specification, an unknown or invalid one is
+/// ignored.
 fn logical_type_of(schema: &Value, kind: &Kind) -> Option<Logical> {
     let name = schema["logicalType"].as_str()?;
-    let timestamp = |unit_nanos| Logical::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
+    let timestamp =
+        |unit_nanos| Logical::Timestamp { unit_nanos, is_local: name.starts_with("local-") };
     Some(match (name, kind) {
         ("date", Kind::Int) => Logical::Date,
         ("time-millis", Kind::Int) => Logical::Time { unit_nanos: 1_000_000 },

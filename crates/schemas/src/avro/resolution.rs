@@ -1,4 +1,5 @@
-//! Converts data from the writer's schema to the reader's, by the rules of "Schema Resolution" in Avro's specification.
+//! Converts data from the writer's schema to the reader's, by the rules of "Schema Resolution" in
+//! Avro's specification.
 
 use std::cell::RefCell;
 use std::mem;
@@ -18,7 +19,8 @@ thread_local! {
 
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// Whether a conversion may drop a field or round a number. That is a reader's own choice, but a serializer would lose the data for everyone.
+/// Whether a conversion may drop a field or round a number. That is a reader's own choice, but a
+/// serializer would lose the data for everyone.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Loss {
     Allowed,
@@ -83,11 +85,16 @@ impl<'a> Resolver<'a> {
         let also_matches = |id: &&NodeId| schema_fit(&writer[**id], to).is_some();
         match schema_fit(from, to) {
             None => Err(mismatch(from, to)),
-            // A namespace may change, unless it is all that tells two branches apart, as in `[orders.Deleted, users.Deleted]`.
-            Some(Fit::TypeName(NameFit::Simple)) if siblings.iter().filter(also_matches).count() > 1 => {
+            // A namespace may change, unless it is all that tells two branches apart, as in
+            // `[orders.Deleted, users.Deleted]`.
+            Some(Fit::TypeName(NameFit::Simple))
+                if siblings.iter().filter(also_matches).count() > 1 =>
+            {
                 Err(mismatch(from, to).context("the name has more than one match"))
             }
-            Some(Fit::Promotion(_)) if self.loss == Loss::Refused && !is_exact(from, to, *input)? => {
+            Some(Fit::Promotion(_))
+                if self.loss == Loss::Refused && !is_exact(from, to, *input)? =>
+            {
                 Err(mismatch(from, to))
             }
             // A different unit or scale would silently change the value.
@@ -99,15 +106,22 @@ impl<'a> Resolver<'a> {
     fn convert(&mut self, from: &'a Node, to: &'a Node, input: &mut Input<'_>) -> Result<()> {
         let is_same = from.type_of() == to.type_of() && from.logical == to.logical;
         let has_names = from.is_named() || from.type_of() == Type::Union;
-        let (from, to) = if is_same && !has_names { (from, to) } else { self.match_types(from, to, input)? };
+        let (from, to) =
+            if is_same && !has_names { (from, to) } else { self.match_types(from, to, input)? };
         let (writer, reader, out) = (self.writer, self.reader, &mut self.out);
         if out.len() > self.limit {
             return Err(too_large());
         }
         match (&from.kind, &to.kind) {
-            (Kind::Fixed(size), Kind::Fixed(other)) if size != other => return Err(mismatch(from, to)),
-            (Kind::Int | Kind::Long, Kind::Float) => out.extend((input.long()? as f32).to_le_bytes()),
-            (Kind::Int | Kind::Long, Kind::Double) => out.extend((input.long()? as f64).to_le_bytes()),
+            (Kind::Fixed(size), Kind::Fixed(other)) if size != other => {
+                return Err(mismatch(from, to));
+            }
+            (Kind::Int | Kind::Long, Kind::Float) => {
+                out.extend((input.long()? as f32).to_le_bytes())
+            }
+            (Kind::Int | Kind::Long, Kind::Double) => {
+                out.extend((input.long()? as f64).to_le_bytes())
+            }
             (Kind::Int | Kind::Long, _) => write_long(input.long()?, out),
             (Kind::Float, Kind::Double) => out.extend(f64::from(input.float()?).to_le_bytes()),
             (Kind::Float, _) => out.extend(input.fixed(4)?),
@@ -118,10 +132,15 @@ impl<'a> Resolver<'a> {
             (Kind::Enum { symbols: written, .. }, Kind::Enum { symbols, default }) => {
                 let symbol = input.choice(written)?.1;
                 let find = |symbol: &String| symbols.iter().position(|known| known == symbol);
-                let unknown = || Error::invalid_record(format_args!("the reader's enum lacks `{symbol}`"));
-                write_count(find(symbol).or_else(|| find(default.as_ref()?)).ok_or_else(unknown)?, out);
+                let unknown =
+                    || Error::invalid_record(format_args!("the reader's enum lacks `{symbol}`"));
+                write_count(
+                    find(symbol).or_else(|| find(default.as_ref()?)).ok_or_else(unknown)?,
+                    out,
+                );
             }
-            (Kind::Array(from_item), Kind::Array(to_item)) | (Kind::Map(from_item), Kind::Map(to_item)) => {
+            (Kind::Array(from_item), Kind::Array(to_item))
+            | (Kind::Map(from_item), Kind::Map(to_item)) => {
                 let (start, mut count) = (out.len(), 0);
                 input.items(|input, index| {
                     count += 1;
@@ -142,14 +161,22 @@ impl<'a> Resolver<'a> {
         Ok(())
     }
 
-    /// The fields are converted in one pass as far as both schemas have the same ones. After that the reader's order can differ, so a
-    /// first pass finds the writer's remaining fields, and checks them against the limits.
-    fn convert_record(&mut self, from: &[Field], to: &[Field], input: &mut Input<'_>) -> Result<()> {
+    /// The fields are converted in one pass as far as both schemas have the same ones. After that
+    /// the reader's order can differ, so a first pass finds the writer's remaining fields, and
+    /// checks them against the limits.
+    fn convert_record(
+        &mut self,
+        from: &[Field],
+        to: &[Field],
+        input: &mut Input<'_>,
+    ) -> Result<()> {
         let (writer, reader, record, first) = (self.writer, self.reader, *input, self.fields.len());
         let common = from.iter().zip(to).take_while(|(from, to)| from.name == to.name).count();
         for (index, field) in from.iter().enumerate() {
-            self.fields
-                .push(WrittenField { start: record.rest.len() - input.rest.len(), is_used: index < common });
+            self.fields.push(WrittenField {
+                start: record.rest.len() - input.rest.len(),
+                is_used: index < common,
+            });
             let result = if index < common {
                 self.convert(&writer[field.node], &reader[to[index].node], input)
             } else {
@@ -162,29 +189,32 @@ impl<'a> Resolver<'a> {
                 Some(written) if written.name == *name => Some(position),
                 _ => from.iter().position(|written| written.name == *name),
             };
-            let result =
-                match (find(&field.name).or_else(|| field.aliases.iter().find_map(find)), &field.default) {
-                    (Some(index), _) => {
-                        let mut input = record;
-                        input.rest = &record.rest[self.fields[first + index].start..];
-                        self.fields[first + index].is_used = true;
-                        self.convert(&writer[from[index].node], &reader[field.node], &mut input)
-                    }
-                    (None, Some(_)) if self.out.len() > self.limit => Err(too_large()),
-                    (None, Some(default)) => Encoder::new(reader, 0, &self.out).encode_default(
-                        &reader[field.node],
-                        default,
-                        &mut self.out,
-                    ),
-                    (None, None) => {
-                        Err(Error::invalid_record("the writer lacks it, and the reader has no default"))
-                    }
-                };
+            let result = match (
+                find(&field.name).or_else(|| field.aliases.iter().find_map(find)),
+                &field.default,
+            ) {
+                (Some(index), _) => {
+                    let mut input = record;
+                    input.rest = &record.rest[self.fields[first + index].start..];
+                    self.fields[first + index].is_used = true;
+                    self.convert(&writer[from[index].node], &reader[field.node], &mut input)
+                }
+                (None, Some(_)) if self.out.len() > self.limit => Err(too_large()),
+                (None, Some(default)) => Encoder::new(reader, 0, &self.out).encode_default(
+                    &reader[field.node],
+                    default,
+                    &mut self.out,
+                ),
+                (None, None) => {
+                    Err(Error::invalid_record("the writer lacks it, and the reader has no default"))
+                }
+            };
             result.map_err(|error| error.in_field(&field.name))?;
         }
         match self.fields.drain(first..).position(|field| !field.is_used) {
             Some(index) if self.loss == Loss::Refused => {
-                Err(Error::invalid_record("the schema has no such field").in_field(&from[index].name))
+                Err(Error::invalid_record("the schema has no such field")
+                    .in_field(&from[index].name))
             }
             _ => Ok(()),
         }
@@ -206,7 +236,9 @@ fn is_exact(from: &Node, to: &Node, mut input: Input<'_>) -> Result<bool> {
         (Kind::Int | Kind::Long, Kind::Float) => {
             input.long().map(|number| number as f32 as i128 == i128::from(number))
         }
-        (Kind::Long, Kind::Double) => input.long().map(|number| number as f64 as i128 == i128::from(number)),
+        (Kind::Long, Kind::Double) => {
+            input.long().map(|number| number as f64 as i128 == i128::from(number))
+        }
         (Kind::Bytes | Kind::String, _) => input.string().map(|_| true),
         _ => Ok(true),
     }
@@ -218,5 +250,7 @@ fn mismatch(from: &Node, to: &Node) -> Error {
         Some(logical) => format!("{} ({logical:?})", node.name),
         None => node.name.clone(),
     });
-    Error::invalid_record(format_args!("the writer has {from}, which the reader's {to} cannot read"))
+    Error::invalid_record(format_args!(
+        "the writer has {from}, which the reader's {to} cannot read"
+    ))
 }

@@ -29,14 +29,16 @@ pub(super) struct OwnSchema<'a> {
 impl OwnSchema<'_> {
     /// Fails if another variant of the same enum was written as this type before.
     ///
-    /// `Cents(i64)` and `Points(i64)` both match `long`, and no reader could tell them apart. Serde shows a serializer only the variant
-    /// at hand, so the conflict cannot be seen until the second one arrives.
+    /// `Cents(i64)` and `Points(i64)` both match `long`, and no reader could tell them apart. Serde
+    /// shows a serializer only the variant at hand, so the conflict cannot be seen until the second
+    /// one arrives.
     fn check_only_variant(&self, node: &Node, (rust_enum, variant): Variant) -> Result<()> {
         let Some(index) = self.nodes.all.element_offset(node) else { return Ok(()) };
         let (first_enum, first) = *self.first_variants[index].get_or_init(|| (rust_enum, variant));
         if first != variant && first_enum == rust_enum {
             return Err(Error::invalid_record(format_args!(
-                "the Rust variants {first} and {variant} both match {}: give each a branch of its own",
+                "the Rust variants {first} and {variant} both match {}: give each a branch of its \
+                 own",
                 node.name
             )));
         }
@@ -48,7 +50,8 @@ pub(super) struct ValueWriter<'a> {
     schema: &'a OwnSchema<'a>,
     node: &'a Node,
     out: &'a mut Vec<u8>,
-    /// The variant that contains the value. The branch is selected later, when the type of the value is known too.
+    /// The variant that contains the value. The branch is selected later, when the type of the
+    /// value is known too.
     variant: Option<Variant>,
     is_in_some: bool,
 }
@@ -64,7 +67,8 @@ impl<'a> ValueWriter<'a> {
         match self.variant {
             None => Ok(Self { variant: Some((rust_enum, variant)), ..self }),
             Some((_, outer)) => Err(Error::invalid_record(format_args!(
-                "the Rust variant {outer} contains the variant {variant}, but Avro has no union within a union"
+                "the Rust variant {outer} contains the variant {variant}, but Avro has no union \
+                 within a union"
             ))),
         }
     }
@@ -97,7 +101,9 @@ impl<'a> ValueWriter<'a> {
     #[inline]
     fn enter_branch(&mut self, rust: &RustType) -> Result<bool> {
         let Kind::Union(branches) = &self.node.kind else { return Ok(false) };
-        let Some((index, node)) = rust.find_branch(self.schema.nodes, branches)? else { return Ok(false) };
+        let Some((index, node)) = rust.find_branch(self.schema.nodes, branches)? else {
+            return Ok(false);
+        };
         write_count(index, self.out);
         self.node = node;
         Ok(true)
@@ -106,7 +112,8 @@ impl<'a> ValueWriter<'a> {
     #[cold]
     fn mismatch(&self, name: &'static str) -> Error {
         let rust = self.rust_type(None, name);
-        let names = Vec::from_iter(self.schema.nodes.branches(self.node).map(|node| node.name.as_str()));
+        let names =
+            Vec::from_iter(self.schema.nodes.branches(self.node).map(|node| node.name.as_str()));
         Error::invalid_record(format_args!(
             "{rust} does not fit the schema, which has {}",
             names.join(" or ")
@@ -118,10 +125,15 @@ impl<'a> ValueWriter<'a> {
         match self.select(avro, name)? {
             Kind::Int if i32::try_from(number).is_ok() => write_long(number as i64, self.out),
             Kind::Long if i64::try_from(number).is_ok() => write_long(number as i64, self.out),
-            Kind::Float if number as f32 as i128 == number => self.out.extend((number as f32).to_le_bytes()),
-            Kind::Double if number as f64 as i128 == number => self.out.extend((number as f64).to_le_bytes()),
+            Kind::Float if number as f32 as i128 == number => {
+                self.out.extend((number as f32).to_le_bytes())
+            }
+            Kind::Double if number as f64 as i128 == number => {
+                self.out.extend((number as f64).to_le_bytes())
+            }
             _ if ptr::eq(self.node, &raw const BYTE) => {
-                let too_large = |_| Error::invalid_record(format_args!("{number} does not fit into a byte"));
+                let too_large =
+                    |_| Error::invalid_record(format_args!("{number} does not fit into a byte"));
                 self.out.push(number.try_into().map_err(too_large)?);
             }
             _ => return Err(self.mismatch(name)),
@@ -134,7 +146,8 @@ impl<'a> ValueWriter<'a> {
             return Err(self.mismatch(name));
         };
         let index = symbols.iter().position(|known| known == symbol);
-        let unknown = || Error::invalid_record(format_args!("the enum {} lacks `{symbol}`", self.node.name));
+        let unknown =
+            || Error::invalid_record(format_args!("the enum {} lacks `{symbol}`", self.node.name));
         write_count(index.ok_or_else(unknown)?, self.out);
         Ok(())
     }
@@ -195,7 +208,9 @@ impl<'a> Serializer for ValueWriter<'a> {
     }
 
     fn serialize_bool(mut self, value: bool) -> Result<()> {
-        let Kind::Boolean = self.select(Type::Boolean, "bool")? else { return Err(self.mismatch("bool")) };
+        let Kind::Boolean = self.select(Type::Boolean, "bool")? else {
+            return Err(self.mismatch("bool"));
+        };
         self.out.push(value.into());
         Ok(())
     }
@@ -211,7 +226,9 @@ impl<'a> Serializer for ValueWriter<'a> {
 
     #[inline]
     fn serialize_f64(mut self, number: f64) -> Result<()> {
-        let Kind::Double = self.select(Type::Double, "f64")? else { return Err(self.mismatch("f64")) };
+        let Kind::Double = self.select(Type::Double, "f64")? else {
+            return Err(self.mismatch("f64"));
+        };
         self.out.extend(number.to_le_bytes());
         Ok(())
     }
@@ -223,7 +240,8 @@ impl<'a> Serializer for ValueWriter<'a> {
     #[inline]
     fn serialize_str(mut self, text: &str) -> Result<()> {
         match self.select(Type::String, "str")? {
-            // The string "1.50" would become a different number if its bytes were written as a decimal.
+            // The string "1.50" would become a different number if its bytes were written as a
+            // decimal.
             Kind::String | Kind::Bytes if self.node.logical.is_none() => {
                 write_bytes(text.as_bytes(), self.out);
             }
@@ -243,14 +261,17 @@ impl<'a> Serializer for ValueWriter<'a> {
     }
 
     fn serialize_none(mut self) -> Result<()> {
-        let Kind::Null = self.select(Type::Null, "None")? else { return Err(self.mismatch("None")) };
+        let Kind::Null = self.select(Type::Null, "None")? else {
+            return Err(self.mismatch("None"));
+        };
         if self.is_in_some {
             return Err(Error::invalid_record("a null within `Some` would be read as `None`"));
         }
         Ok(())
     }
 
-    /// A union of null and one other type leaves no choice, so `Some(1u32)` fits an `int` there. A name must still match.
+    /// A union of null and one other type leaves no choice, so `Some(1u32)` fits an `int` there. A
+    /// name must still match.
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> Result<()> {
         let nodes = self.schema.nodes;
@@ -273,11 +294,15 @@ impl<'a> Serializer for ValueWriter<'a> {
         self.begin(Type::Record, name)?.finish()
     }
 
-    /// A unit variant is a symbol, unless it has the name of null or of a record, and the schema has no enum for its type.
+    /// A unit variant is a symbol, unless it has the name of null or of a record, and the schema
+    /// has no enum for its type.
     fn serialize_unit_variant(mut self, name: Name, _: u32, variant: Name) -> Result<()> {
         let as_enum = self.rust_type(Some(Type::Enum), name);
-        let is_its_enum = |node: &Node| node.type_of() == Type::Enum && as_enum.write_fit(node).is_some();
-        if self.node.type_of() == Type::Enum || self.schema.nodes.branches(self.node).any(is_its_enum) {
+        let is_its_enum =
+            |node: &Node| node.type_of() == Type::Enum && as_enum.write_fit(node).is_some();
+        if self.node.type_of() == Type::Enum
+            || self.schema.nodes.branches(self.node).any(is_its_enum)
+        {
             return self.write_symbol(name, variant);
         }
         self = self.in_variant(name, variant)?;
@@ -289,8 +314,13 @@ impl<'a> Serializer for ValueWriter<'a> {
         }
     }
 
-    /// A newtype stands for its content, unless a branch has its name: `Refunded(Paid)` does not match `Paid` in `[Paid, Refunded]`.
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(mut self, name: Name, value: &T) -> Result<()> {
+    /// A newtype stands for its content, unless a branch has its name: `Refunded(Paid)` does not
+    /// match `Paid` in `[Paid, Refunded]`.
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        mut self,
+        name: Name,
+        value: &T,
+    ) -> Result<()> {
         if !self.schema.nodes.branches(self.node).any(|node| node.is_newtype(name)) {
             if self.variant.is_none() {
                 self.enter_branch(&RustType::with_name_only(name))?;
@@ -324,7 +354,13 @@ impl<'a> Serializer for ValueWriter<'a> {
         self.begin(Type::Record, name)
     }
 
-    fn serialize_tuple_variant(self, name: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
+    fn serialize_tuple_variant(
+        self,
+        name: Name,
+        _: u32,
+        variant: Name,
+        _: usize,
+    ) -> Result<Members<'a>> {
         self.in_variant(name, variant)?.begin(Type::Record, variant)
     }
 
@@ -337,7 +373,13 @@ impl<'a> Serializer for ValueWriter<'a> {
         self.begin(Type::Record, name)
     }
 
-    fn serialize_struct_variant(self, name: Name, _: u32, variant: Name, _: usize) -> Result<Members<'a>> {
+    fn serialize_struct_variant(
+        self,
+        name: Name,
+        _: u32,
+        variant: Name,
+        _: usize,
+    ) -> Result<Members<'a>> {
         self.in_variant(name, variant)?.begin(Type::Record, variant)
     }
 
@@ -349,8 +391,9 @@ impl<'a> Serializer for ValueWriter<'a> {
 
 /// Writes the fields of a record, or the items of an array or a map.
 ///
-/// A struct can have its fields in a different order than the schema. From the first field that comes too early, the fields are parked at
-/// the end of the output, each after its index and its length, and `finish` puts them in order. That needs no second buffer.
+/// A struct can have its fields in a different order than the schema. From the first field that
+/// comes too early, the fields are parked at the end of the output, each after its index and its
+/// length, and `finish` puts them in order. That needs no second buffer.
 pub(super) struct Members<'a> {
     schema: &'a OwnSchema<'a>,
     node: &'a Node,
@@ -364,7 +407,8 @@ pub(super) struct Members<'a> {
     start: usize,
     /// The field that the last key has named, if a map is written as a record.
     keyed_field: usize,
-    /// Serde presents a struct with `flatten` as a map of unknown length, and does not report its skipped fields.
+    /// Serde presents a struct with `flatten` as a map of unknown length, and does not report its
+    /// skipped fields.
     is_flattened: bool,
 }
 
@@ -407,18 +451,22 @@ impl Members<'_> {
     #[inline]
     fn finish(self) -> Result<()> {
         match self.node.kind {
-            Kind::Record(_) if self.count == self.fields.len() && self.start == self.out.len() => Ok(()),
+            Kind::Record(_) if self.count == self.fields.len() && self.start == self.out.len() => {
+                Ok(())
+            }
             Kind::Record(_) => self.write_remaining_fields(),
             Kind::Fixed(_) => check_length(self.node, self.count),
             _ => {
                 insert_counts(&[self.count], self.start, self.out);
-                self.out.extend((self.count > 0 && self.node.type_of() != Type::Bytes).then_some(0));
+                self.out
+                    .extend((self.count > 0 && self.node.type_of() != Type::Bytes).then_some(0));
                 check_length(self.node, self.count)
             }
         }
     }
 
-    /// Writes the rest of the record. Each field is either copied from where it was parked, or gets its default.
+    /// Writes the rest of the record. Each field is either copied from where it was parked, or gets
+    /// its default.
     fn write_remaining_fields(self) -> Result<()> {
         let (nodes, end, mut used_bytes) = (self.schema.nodes, self.out.len(), 0);
         'fields: for (index, field) in self.fields.iter().enumerate().skip(self.count) {
@@ -444,19 +492,22 @@ impl Members<'_> {
     }
 }
 
-/// Checks a field that `skip_serializing_if` has left out, and that therefore gets its default. Serde does not pass the value on, so any
-/// default but null could change it: with the default 0, `None` would be read as `Some(0)`.
+/// Checks a field that `skip_serializing_if` has left out, and that therefore gets its default.
+/// Serde does not pass the value on, so any default but null could change it: with the default 0,
+/// `None` would be read as `Some(0)`.
 fn check_skipped(field: &Field) -> Result<()> {
     if matches!(field.default, None | Some(Value::Null)) {
         return Ok(());
     }
-    let problem =
-        "the schema's default could replace its value: write this field, without `skip_serializing_if`";
+    let problem = "the schema's default could replace its value: write this field, without \
+        `skip_serializing_if`";
     Err(Error::invalid_record(problem).in_field(&field.name))
 }
 
 fn too_many_fields() -> Error {
-    Error::invalid_record("the Rust type has more fields than the record, or two values for one field")
+    Error::invalid_record(
+        "the Rust type has more fields than the record, or two values for one field",
+    )
 }
 
 fn check_length(node: &Node, length: usize) -> Result<()> {
@@ -520,7 +571,11 @@ impl ser::SerializeMap for Members<'_> {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        if self.item.is_some() { self.write_next(value) } else { self.write_field(self.keyed_field, value) }
+        if self.item.is_some() {
+            self.write_next(value)
+        } else {
+            self.write_field(self.keyed_field, value)
+        }
     }
 
     fn end(self) -> Result<()> {

@@ -1,9 +1,11 @@
 //! Finds out what the variants of a Rust enum contain.
 //!
-//! To read the branch `long` into `enum Payment { Cash(i64), Card(String) }`, the decoder must know that `Cash` contains an integer. But
-//! serde lists only the names of the variants, and reveals the content of one only after it was selected, which uses up the visitor.
-//! So when the decoder meets a new enum, it selects a variant, notes which type the variant asks for, and starts the record again.
-//! That happens once for each variant and thread. All later records find the result in a table.
+//! To read the branch `long` into `enum Payment { Cash(i64), Card(String) }`, the decoder must know
+//! that `Cash` contains an integer. But serde lists only the names of the variants, and reveals the
+//! content of one only after it was selected, which uses up the visitor. So when the decoder meets
+//! a new enum, it selects a variant, notes which type the variant asks for, and starts the record
+//! again. That happens once for each variant and thread. All later records find the result in a
+//! table.
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
@@ -19,8 +21,8 @@ use super::nodes::Type;
 use crate::error::{Error, Result};
 
 thread_local! {
-    /// The enums that this thread has probed. The key is the address of the list of variant names, together with the name of the type,
-    /// because all instances of a generic enum share that list.
+    /// The enums that this thread has probed. The key is the address of the list of variant names,
+    /// together with the name of the type, because all instances of a generic enum share that list.
     static ENUMS: RefCell<BTreeMap<(usize, &'static str), Rc<RustEnum>>> = const { RefCell::new(BTreeMap::new()) };
     static PROBES: Cell<usize> = const { Cell::new(0) };
 }
@@ -44,7 +46,8 @@ pub(super) fn with_probes<T>(read: impl Fn() -> Result<T>) -> Result<T> {
     }
 }
 
-/// Returns the enum and the unused visitor, or else probes one more variant and fails, so that [`with_probes`] starts again.
+/// Returns the enum and the unused visitor, or else probes one more variant and fails, so that
+/// [`with_probes`] starts again.
 pub(super) fn inspect<'de, V: Visitor<'de>>(
     names: &'static [&'static str],
     visitor: V,
@@ -54,7 +57,8 @@ pub(super) fn inspect<'de, V: Visitor<'de>>(
     if known.has_catch_all.is_some() {
         return Ok((known, visitor));
     }
-    let mut found = RustType { variant: names.get(known.variants.len()).copied(), ..RustType::default() };
+    let mut found =
+        RustType { variant: names.get(known.variants.len()).copied(), ..RustType::default() };
     let is_accepted = visitor.visit_enum(Probe(&mut found)).is_ok();
     match found.variant {
         Some(_) => Rc::make_mut(&mut known).variants.push(found),
@@ -84,7 +88,9 @@ impl<'de> EnumAccess<'de> for Probe<'_> {
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self)> {
         Ok((
-            seed.deserialize(StrDeserializer::<Error>::new(self.0.variant.unwrap_or("no such variant")))?,
+            seed.deserialize(StrDeserializer::<Error>::new(
+                self.0.variant.unwrap_or("no such variant"),
+            ))?,
             self,
         ))
     }
@@ -136,7 +142,12 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         Map: deserialize_map;
     }
 
-    fn deserialize_struct<V: Visitor<'de>>(self, name: &'static str, _: &[&str], _: V) -> Result<V::Value> {
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: &[&str],
+        _: V,
+    ) -> Result<V::Value> {
         self.note(Type::Record, Some(name))
     }
 
@@ -153,11 +164,20 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         self.note(Type::Record, Some(name))
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, _: V) -> Result<V::Value> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: V,
+    ) -> Result<V::Value> {
         self.note(Type::Record, Some(name))
     }
 
-    fn deserialize_enum<V: Visitor<'de>>(self, name: &'static str, _: &[&str], _: V) -> Result<V::Value> {
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: &[&str],
+        _: V,
+    ) -> Result<V::Value> {
         self.note(Type::Enum, Some(name))
     }
 

@@ -1,7 +1,7 @@
 //! [`Graph`]: the subschemas of a JSON Schema, with each `$ref` resolved.
 //!
-//! The validator has no limit for its time and its stack, and a small schema can need exponential time. So the graph counts first how
-//! many subschemas the validator would apply at most.
+//! The validator has no limit for its time and its stack, and a small schema can need exponential
+//! time. So the graph counts first how many subschemas the validator would apply at most.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,7 +16,8 @@ use crate::error::{Error, Result};
 const APPLIED_DEPTH_MAX: usize = 128;
 const NODES_MAX: usize = 50_000;
 
-/// Keywords with subschemas for the same value, for the members of an object, and for the items of an array.
+/// Keywords with subschemas for the same value, for the members of an object, and for the items of
+/// an array.
 const SAME_VALUE: [&str; 7] = ["allOf", "anyOf", "oneOf", "not", "if", "then", "else"];
 const EACH_MEMBER: [&str; 2] = ["propertyNames", "unevaluatedProperties"];
 const EACH_ITEM: [&str; 3] = ["additionalItems", "contains", "unevaluatedItems"];
@@ -81,9 +82,11 @@ impl Graph {
     pub(super) fn new(documents: &[(Url, &Value)]) -> Result<Self> {
         let mut builder = Builder::default();
         for (url, document) in documents {
-            let is_draft_4 = document["$schema"].as_str().is_some_and(|draft| draft.contains("draft-04"));
+            let is_draft_4 =
+                document["$schema"].as_str().is_some_and(|draft| draft.contains("draft-04"));
             builder.id_keyword = if is_draft_4 { "id" } else { "$id" };
-            builder.is_old_draft = document["$schema"].as_str().is_none_or(|draft| draft.contains("draft-0"));
+            builder.is_old_draft =
+                document["$schema"].as_str().is_none_or(|draft| draft.contains("draft-0"));
             builder.by_url.entry(url.clone()).or_insert(document);
             builder.scan(document, url)?;
         }
@@ -91,16 +94,22 @@ impl Graph {
         builder.index_of(documents[0].1);
         while let Some(&schema) = builder.found.get(graph.nodes.len()) {
             graph.nodes.push(builder.node(schema)?);
-            graph.has_dynamic_ref |= schema.get("$dynamicRef").or(schema.get("$recursiveRef")).is_some();
+            graph.has_dynamic_ref |=
+                schema.get("$dynamicRef").or(schema.get("$recursiveRef")).is_some();
             graph.patterns.extend(schema["pattern"].as_str().map(str::to_owned));
             graph.patterns.extend(
-                schema["patternProperties"].as_object().into_iter().flat_map(|all| all.keys().cloned()),
+                schema["patternProperties"]
+                    .as_object()
+                    .into_iter()
+                    .flat_map(|all| all.keys().cloned()),
             );
         }
         let mut steps_left = 20 * NODES_MAX;
         for index in 0..graph.nodes.len() {
             graph.count(index, &Value::Null, 0, &mut steps_left).ok_or_else(|| {
-                Error::invalid_schema("its `$ref`s form a cycle, or apply too many subschemas to one value")
+                Error::invalid_schema(
+                    "its `$ref`s form a cycle, or apply too many subschemas to one value",
+                )
             })?;
         }
         Ok(graph)
@@ -110,19 +119,30 @@ impl Graph {
     pub(super) fn check_cost(&self, value: &Value, json_bytes: usize) -> Result<()> {
         self.count(0, value, 0, &mut json_bytes.saturating_mul(2).saturating_add(100_000)).ok_or_else(|| {
             Error::invalid_record(
-                "the data is nested too deeply for its schema, or its validation needs too many steps",
+                "the data is nested too deeply for its schema, or its validation needs too many \
+                 steps",
             )
         })
     }
 
-    fn count(&self, index: usize, value: &Value, depth: usize, steps_left: &mut usize) -> Option<()> {
-        let size =
-            value.as_object().map(serde_json::Map::len).or(value.as_array().map(Vec::len)).unwrap_or(0);
+    fn count(
+        &self,
+        index: usize,
+        value: &Value,
+        depth: usize,
+        steps_left: &mut usize,
+    ) -> Option<()> {
+        let size = value
+            .as_object()
+            .map(serde_json::Map::len)
+            .or(value.as_array().map(Vec::len))
+            .unwrap_or(0);
         let node = &self.nodes[index];
         let missing = if value.is_object() { node.required.saturating_sub(size) } else { 0 };
         let steps = 1 + size / 16 + missing / 8 + node.listed / 256;
         *steps_left = steps_left.checked_sub(steps).filter(|_| depth < APPLIED_DEPTH_MAX)?;
-        let mut apply = |index: &usize, value: &Value| self.count(*index, value, depth + 1, steps_left);
+        let mut apply =
+            |index: &usize, value: &Value| self.count(*index, value, depth + 1, steps_left);
         node.same_value.iter().try_for_each(|(_, index)| apply(index, value))?;
         for (name, member) in value.as_object().into_iter().flatten() {
             let own = node.properties.get(name).or(node.other_members.as_ref());
@@ -160,7 +180,9 @@ impl<'a> Builder<'a> {
     /// Notes the base URL of a subschema, and of all within it.
     fn scan(&mut self, schema: &'a Value, base: &Url) -> Result<()> {
         if self.bases.len() >= NODES_MAX {
-            return Err(Error::invalid_schema(format_args!("it has more than {NODES_MAX} subschemas")));
+            return Err(Error::invalid_schema(format_args!(
+                "it has more than {NODES_MAX} subschemas"
+            )));
         }
         let mut base = base.clone();
         if let Some(id) = schema[self.id_keyword].as_str()
@@ -170,7 +192,9 @@ impl<'a> Builder<'a> {
             self.by_url.entry(base.clone()).or_insert(schema);
             base.set_fragment(None);
         }
-        for anchor in ["$anchor", "$dynamicAnchor"].iter().filter_map(|keyword| schema[keyword].as_str()) {
+        for anchor in
+            ["$anchor", "$dynamicAnchor"].iter().filter_map(|keyword| schema[keyword].as_str())
+        {
             self.by_url.entry(join(&base, &format!("#{anchor}"))?).or_insert(schema);
         }
         let direct = SAME_VALUE.iter().chain(&EACH_MEMBER).chain(&EACH_ITEM).chain(&[
@@ -199,10 +223,12 @@ impl<'a> Builder<'a> {
     fn resolve(&mut self, schema: &'a Value, reference: &str) -> Result<&'a Value> {
         let unknown = || {
             Error::invalid_schema(format_args!(
-                "the `$ref` `{reference}` is neither in the schema nor in its references. Files and hosts are never read: add it as a reference"
+                "the `$ref` `{reference}` is neither in the schema nor in its references. Files \
+                 and hosts are never read: add it as a reference"
             ))
         };
-        let mut url = join(self.bases.get(&std::ptr::from_ref(schema)).ok_or_else(unknown)?, reference)?;
+        let mut url =
+            join(self.bases.get(&std::ptr::from_ref(schema)).ok_or_else(unknown)?, reference)?;
         let pointer = url
             .fragment()
             .filter(|text| text.starts_with('/'))
@@ -241,10 +267,12 @@ impl<'a> Builder<'a> {
             }
             match keyword {
                 "dependencies" | "dependentSchemas" => {
-                    node.same_value.extend(members.map(|(_, inner)| ("dependencies", self.index_of(inner))));
+                    node.same_value
+                        .extend(members.map(|(_, inner)| ("dependencies", self.index_of(inner))));
                 }
                 "properties" => {
-                    node.properties.extend(members.map(|(name, inner)| (name.clone(), self.index_of(inner))));
+                    node.properties
+                        .extend(members.map(|(name, inner)| (name.clone(), self.index_of(inner))));
                 }
                 "patternProperties" => {
                     node.each_member.extend(members.map(|(_, inner)| self.index_of(inner)));

@@ -15,7 +15,8 @@ use crate::error::{Error, ErrorKind, Result};
 
 /// The URL of a schema without an `$id`.
 const ROOT_URL: &str = "registry:///milena-root-schema";
-/// The maximum compiled size of all patterns together. A compiled pattern can be a million times larger than its text.
+/// The maximum compiled size of all patterns together. A compiled pattern can be a million times
+/// larger than its text.
 const PATTERN_BYTES_MAX: usize = 64 << 20;
 
 /// A JSON Schema with its references.
@@ -23,13 +24,17 @@ pub(crate) struct JsonSchema {
     pub(crate) root: Value,
     pub(crate) references: Vec<(String, Value)>,
     graph: Graph,
-    /// Compiled on first use. A reader does not validate, so it can read data whose schema has a pattern that Rust's regular expressions do
-    /// not support.
+    /// Compiled on first use. A reader does not validate, so it can read data whose schema has a
+    /// pattern that Rust's regular expressions do not support.
     validator: OnceLock<Result<(Schemas, SchemaIndex)>>,
 }
 
-/// Returns the root and the references with their URLs. The name of a reference is relative to the document that uses it.
-fn documents<'a>(root: &'a Value, references: &'a [(String, Value)]) -> Result<Vec<(Url, &'a Value)>> {
+/// Returns the root and the references with their URLs. The name of a reference is relative to the
+/// document that uses it.
+fn documents<'a>(
+    root: &'a Value,
+    references: &'a [(String, Value)],
+) -> Result<Vec<(Url, &'a Value)>> {
     let root_url = Url::parse(ROOT_URL).map_err(Error::invalid_schema)?;
     let base_of = |url: &Url, document: &Value| {
         let id = document["$id"].as_str().or(document["id"].as_str());
@@ -39,10 +44,13 @@ fn documents<'a>(root: &'a Value, references: &'a [(String, Value)]) -> Result<V
     // Go backward, because each reference is listed before the documents that use it.
     for (name, reference) in references.iter().rev() {
         let file = name.split('#').next().unwrap_or_default();
-        let user = documents.iter().find(|(_, document)| has_ref(document, file)).unwrap_or(&documents[0]);
+        let user =
+            documents.iter().find(|(_, document)| has_ref(document, file)).unwrap_or(&documents[0]);
         let url = base_of(&user.0, user.1).join(file).or_else(|_| root_url.join(file));
         documents.push((
-            url.map_err(|error| Error::invalid_schema(format_args!("reference `{name}`: {error}")))?,
+            url.map_err(|error| {
+                Error::invalid_schema(format_args!("reference `{name}`: {error}"))
+            })?,
             reference,
         ));
     }
@@ -51,7 +59,9 @@ fn documents<'a>(root: &'a Value, references: &'a [(String, Value)]) -> Result<V
 
 fn has_ref(value: &Value, file: &str) -> bool {
     value["$ref"].as_str().is_some_and(|target| target.split('#').next() == Some(file))
-        || value.as_object().is_some_and(|members| members.values().any(|inner| has_ref(inner, file)))
+        || value
+            .as_object()
+            .is_some_and(|members| members.values().any(|inner| has_ref(inner, file)))
         || value.as_array().is_some_and(|items| items.iter().any(|inner| has_ref(inner, file)))
 }
 
@@ -61,7 +71,8 @@ impl JsonSchema {
         if !root.is_object() && !root.is_boolean() {
             return Err(Error::invalid_schema("expected an object or a boolean"));
         }
-        let references = references.iter().map(|(name, text)| Ok((name.clone(), parse_schema_json(text)?)));
+        let references =
+            references.iter().map(|(name, text)| Ok((name.clone(), parse_schema_json(text)?)));
         let references = references.collect::<Result<Vec<_>>>()?;
         let graph = Graph::new(&documents(&root, &references)?)?;
         Ok(Self { root, references, graph, validator: OnceLock::new() })
@@ -85,9 +96,12 @@ impl JsonSchema {
         // Confluent's default.
         compiler.set_default_draft(Draft::V7);
         for (url, document) in documents(&self.root, &self.references)? {
-            compiler.add_resource(url.as_str(), document.clone()).map_err(|error| compile_error(&error))?;
+            compiler
+                .add_resource(url.as_str(), document.clone())
+                .map_err(|error| compile_error(&error))?;
         }
-        let index = compiler.compile(ROOT_URL, &mut schemas).map_err(|error| compile_error(&error))?;
+        let index =
+            compiler.compile(ROOT_URL, &mut schemas).map_err(|error| compile_error(&error))?;
         Ok((schemas, index))
     }
 
@@ -100,15 +114,23 @@ impl JsonSchema {
     }
 
     /// Returns `None` for a subschema within itself, so that its property is left out.
-    fn example_of(&self, index: usize, open: &mut Vec<usize>, steps_left: &mut usize) -> Option<String> {
+    fn example_of(
+        &self,
+        index: usize,
+        open: &mut Vec<usize>,
+        steps_left: &mut usize,
+    ) -> Option<String> {
         let node = &self.graph.nodes[index];
-        *steps_left = steps_left.checked_sub(1).filter(|_| !open.contains(&index) && open.len() < 32)?;
+        *steps_left =
+            steps_left.checked_sub(1).filter(|_| !open.contains(&index) && open.len() < 32)?;
         let keyword = |name: &str| node.keywords.get(name).unwrap_or(&Value::Null);
-        let given = [keyword("const"), &keyword("examples")[0], keyword("default"), &keyword("enum")[0]];
+        let given =
+            [keyword("const"), &keyword("examples")[0], keyword("default"), &keyword("enum")[0]];
         if let Some(given) = given.into_iter().find(|value| !value.is_null()) {
             return Some(given.to_string()).filter(|json| json.len() <= 10_000);
         }
-        let types = keyword("type").as_array().map_or(std::slice::from_ref(keyword("type")), Vec::as_slice);
+        let types =
+            keyword("type").as_array().map_or(std::slice::from_ref(keyword("type")), Vec::as_slice);
         let count = |name| keyword(name).as_u64().map_or(0, |count| count.min(100) as usize);
         open.push(index);
         let mut inner = |index: &usize| self.example_of(*index, open, steps_left);
@@ -129,7 +151,8 @@ impl JsonSchema {
             }),
             Some("integer" | "number") => {
                 let above = keyword("exclusiveMinimum").as_f64().map(|limit| limit.floor() + 1.0);
-                let number = above.or(keyword("minimum").as_f64()).map_or(0.0, |minimum| minimum.max(0.0));
+                let number =
+                    above.or(keyword("minimum").as_f64()).map_or(0.0, |minimum| minimum.max(0.0));
                 Some(number.min(keyword("maximum").as_f64().unwrap_or(number)).to_string())
             }
             Some("boolean") => Some("false".to_owned()),
@@ -165,7 +188,8 @@ impl Codec for JsonSchema {
     }
 
     fn decode_json(&self, _: &[i32], payload: &[u8], out: &mut Vec<u8>) -> Result<usize> {
-        serde_json::from_str::<IgnoredAny>(str::from_utf8(payload).map_err(not_json)?).map_err(not_json)?;
+        serde_json::from_str::<IgnoredAny>(str::from_utf8(payload).map_err(not_json)?)
+            .map_err(not_json)?;
         append_compact(payload, out);
         Ok(0)
     }
@@ -189,7 +213,8 @@ pub(crate) fn append_compact(json: &[u8], out: &mut Vec<u8>) {
     }));
 }
 
-/// A pattern that the library refuses may be valid in other languages, so it makes a schema unsupported, not invalid.
+/// A pattern that the library refuses may be valid in other languages, so it makes a schema
+/// unsupported, not invalid.
 fn compile_error(error: &CompileError) -> Error {
     let is_unsupported = match error {
         // The library reports an unusable `pattern` as a bug of its own.
@@ -209,8 +234,9 @@ fn has_refused_pattern(error: &ValidationError<'_, '_>) -> bool {
 fn check_patterns(patterns: &[String]) -> Result<()> {
     let mut bytes = 0;
     for pattern in patterns {
-        // Check the pattern first, because the validator treats an invalid one as its own bug, and panics in a debug build. `\c` is
-        // replaced because the validator supports it but `regex` does not.
+        // Check the pattern first, because the validator treats an invalid one as its own bug, and
+        // panics in a debug build. `\c` is replaced because the validator supports it but `regex`
+        // does not.
         let parsed = regex::RegexBuilder::new(&pattern.replace("\\c", "\\t")).size_limit(0).build();
         if let Err(regex::Error::Syntax(reason)) = parsed {
             let reason = reason.lines().last().unwrap_or_default();
@@ -221,9 +247,15 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
         // These classes are ASCII in JSON Schema, and large Unicode classes in Rust.
         let ascii = ["\\w", "\\W", "\\d", "\\D"]
             .iter()
-            .fold(pattern.replace("\\\\", "a").replace("\\c", "\\t"), |text, class| text.replace(class, "a"));
-        let fits = |limit: &usize| regex::RegexBuilder::new(&ascii).size_limit(*limit).build().is_ok();
-        bytes += [1 << 14, 1 << 17, 1 << 20, 1 << 23].into_iter().find(fits).unwrap_or(PATTERN_BYTES_MAX + 1);
+            .fold(pattern.replace("\\\\", "a").replace("\\c", "\\t"), |text, class| {
+                text.replace(class, "a")
+            });
+        let fits =
+            |limit: &usize| regex::RegexBuilder::new(&ascii).size_limit(*limit).build().is_ok();
+        bytes += [1 << 14, 1 << 17, 1 << 20, 1 << 23]
+            .into_iter()
+            .find(fits)
+            .unwrap_or(PATTERN_BYTES_MAX + 1);
         if bytes > PATTERN_BYTES_MAX {
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -236,7 +268,8 @@ fn check_patterns(patterns: &[String]) -> Result<()> {
 
 /// Removes the causes that come only from rounding, and returns whether the error remains.
 ///
-/// For `multipleOf`, the library divides doubles, and 19.99 / 0.01 is 1998.9999999999998. It has no way to replace a keyword.
+/// For `multipleOf`, the library divides doubles, and 19.99 / 0.01 is 1998.9999999999998. It has no
+/// way to replace a keyword.
 fn retain_real_causes(error: &mut ValidationError<'_, '_>) -> bool {
     use boon::ErrorKind::{AllOf, AnyOf, Contains, Group, MultipleOf, OneOf, Reference, Schema};
     let count = error.causes.len();
@@ -260,11 +293,13 @@ fn is_multiple(number: &Number, step: &Number) -> Option<bool> {
         Some((digits.parse::<u64>().ok()?, exponent.parse::<i32>().ok()? + 1 - digits.len() as i32))
     };
     let ((digits, exponent), (step, step_exponent)) = (split(number)?, split(step)?);
-    let rest = (step_exponent..exponent).fold(digits.checked_rem(step)?, |rest, _| rest * 10 % step);
+    let rest =
+        (step_exponent..exponent).fold(digits.checked_rem(step)?, |rest, _| rest * 10 % step);
     Some(exponent >= step_exponent && rest == 0)
 }
 
-/// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is usually the intended one.
+/// Reports the cause that is deepest in the data. Of the branches of a `oneOf`, that is usually the
+/// intended one.
 fn mismatch(error: &ValidationError<'_, '_>) -> Error {
     let (mut open, mut deepest) = (vec![error], None::<&ValidationError<'_, '_>>);
     while let Some(error) = open.pop() {
@@ -275,12 +310,13 @@ fn mismatch(error: &ValidationError<'_, '_>) -> Error {
         }
     }
     let cause = deepest.unwrap_or(error);
-    cause.instance_location.tokens.iter().rev().fold(Error::invalid_record(&cause.kind), |error, token| {
-        match token {
+    cause.instance_location.tokens.iter().rev().fold(
+        Error::invalid_record(&cause.kind),
+        |error, token| match token {
             boon::InstanceToken::Prop(name) => error.in_field(name),
             boon::InstanceToken::Item(index) => error.in_item(*index),
-        }
-    })
+        },
+    )
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
-//! The imports that clients never register: `google/type/*` and `confluent/*`. The library has `google/protobuf/*`.
+//! The imports that clients never register: `google/type/*` and `confluent/*`. The library has
+//! `google/protobuf/*`.
 
 const GOOGLE_TYPES: [(&str, &str); 17] = [
     (
         "calendar_period",
-        "enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }",
+        "enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0; DAY = 1; WEEK = 2; FORTNIGHT = 3; \
+         MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }",
     ),
     (
         "color",
@@ -27,7 +29,8 @@ const GOOGLE_TYPES: [(&str, &str); 17] = [
          }",
     ),
     ("decimal", "message Decimal { string value = 1; }"),
-    ("expr", "message Expr { string expression = 1; string title = 2; string description = 3; string location = 4; }"),
+    ("expr", "message Expr { string expression = 1; string title = 2; string description = 3; \
+        string location = 4; }"),
     ("fraction", "message Fraction { int64 numerator = 1; int64 denominator = 2; }"),
     (
         "interval",
@@ -61,7 +64,8 @@ const GOOGLE_TYPES: [(&str, &str); 17] = [
          }",
     ),
     ("quaternion", "message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }"),
-    ("timeofday", "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }"),
+    ("timeofday", "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; \
+        int32 nanos = 4; }"),
 ];
 
 const CONFLUENT_META: &str = "import 'google/protobuf/descriptor.proto';
@@ -72,7 +76,8 @@ const CONFLUENT_META: &str = "import 'google/protobuf/descriptor.proto';
     extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
     extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }";
 
-const CONFLUENT_DECIMAL: &str = "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }";
+const CONFLUENT_DECIMAL: &str =
+    "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }";
 
 /// Whether a schema can import this file without a reference.
 pub(crate) fn is_built_in(import: &str) -> bool {
@@ -83,7 +88,9 @@ pub(super) fn source(import: &str) -> Option<String> {
     let (package, body) = match import.strip_suffix(".proto")? {
         "confluent/meta" => ("confluent", CONFLUENT_META),
         // Java has the first path, Python the second.
-        "confluent/type/decimal" | "confluent/types/decimal" => ("confluent.type", CONFLUENT_DECIMAL),
+        "confluent/type/decimal" | "confluent/types/decimal" => {
+            ("confluent.type", CONFLUENT_DECIMAL)
+        }
         path => {
             let name = path.strip_prefix("google/type/")?;
             ("google.type", GOOGLE_TYPES.iter().find(|(known, _)| *known == name)?.1)

@@ -1,4 +1,5 @@
-//! The fields of a message, as its schema describes them ([`FieldInfo`]) and as its bytes contain them ([`WireValue`]).
+//! The fields of a message, as its schema describes them ([`FieldInfo`]) and as its bytes contain
+//! them ([`WireValue`]).
 
 use std::collections::BTreeMap;
 
@@ -34,11 +35,14 @@ impl FieldInfo {
             .or_else(|| message.get_extension(number).map(Self::Extension))
     }
 
-    /// Looks up a field by its declared name, and then by its `json_name`. If the two collide, the declared name wins, because that is the
-    /// name that we print.
+    /// Looks up a field by its declared name, and then by its `json_name`. If the two collide, the
+    /// declared name wins, because that is the name that we print.
     pub(super) fn by_name(message: &MessageDescriptor, name: &str) -> Option<Self> {
-        let field = message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
-        field.map(Self::Declared).or_else(|| message.get_extension_by_json_name(name).map(Self::Extension))
+        let field =
+            message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name));
+        field
+            .map(Self::Declared)
+            .or_else(|| message.get_extension_by_json_name(name).map(Self::Extension))
     }
 
     pub(super) fn name(&self) -> &str {
@@ -53,7 +57,8 @@ impl FieldInfo {
         !matches!(self, Self::Declared(field) if !field.supports_presence())
     }
 
-    /// The library's `is_packed` overlooks the option `packed` in a schema that was compiled from text.
+    /// The library's `is_packed` overlooks the option `packed` in a schema that was compiled from
+    /// text.
     pub(super) fn is_packed(&self) -> bool {
         let (field, default) = match self {
             Self::Declared(field) => (field.field_descriptor_proto(), field.is_packed()),
@@ -68,7 +73,8 @@ impl FieldInfo {
     }
 }
 
-/// One occurrence of a field. `WireValue::default()` stands for the default value of any Protobuf type.
+/// One occurrence of a field. `WireValue::default()` stands for the default value of any Protobuf
+/// type.
 #[derive(Clone, Copy, Default)]
 pub(super) struct WireValue<'a> {
     pub(super) number: u32,
@@ -81,7 +87,8 @@ pub(super) struct WireValue<'a> {
 impl<'a> WireValue<'a> {
     fn read(number: u32, wire_type: WireType, rest: &mut &'a [u8]) -> Result<Self> {
         let start = *rest;
-        skip_field(wire_type, number, rest, DecodeContext::default()).map_err(Error::invalid_record)?;
+        skip_field(wire_type, number, rest, DecodeContext::default())
+            .map_err(Error::invalid_record)?;
         let mut bytes = &start[..start.len() - rest.len()];
         let bits = match wire_type {
             WireType::Varint | WireType::LengthDelimited => {
@@ -104,7 +111,8 @@ impl<'a> WireValue<'a> {
 pub(super) struct WireMessage<'a> {
     /// Sorted by the field's number, and then in the order of the data.
     pub(super) values: Vec<WireValue<'a>>,
-    /// The encoded fields, including their keys, that are unknown to the schema or have an unexpected wire type.
+    /// The encoded fields, including their keys, that are unknown to the schema or have an
+    /// unexpected wire type.
     pub(super) unknown: Vec<u8>,
 }
 
@@ -113,7 +121,8 @@ impl<'a> WireMessage<'a> {
         Self::merge(descriptor, &[WireValue { bytes, ..WireValue::default() }])
     }
 
-    /// Parses a message. If a singular field occurs several times, Protobuf merges the fields of all occurrences.
+    /// Parses a message. If a singular field occurs several times, Protobuf merges the fields of
+    /// all occurrences.
     pub(super) fn merge(descriptor: &MessageDescriptor, parts: &[WireValue<'a>]) -> Result<Self> {
         let mut message = Self::default();
         for mut rest in parts.iter().map(|part| part.bytes) {
@@ -130,15 +139,21 @@ impl<'a> WireMessage<'a> {
         let start = *rest;
         let (number, wire_type) = decode_key(rest).map_err(Error::invalid_record)?;
         let field = FieldInfo::by_number(descriptor, number);
-        let in_field =
-            |error: Error| error.in_field(field.as_ref().map_or(&number.to_string(), FieldInfo::name));
+        let in_field = |error: Error| {
+            error.in_field(field.as_ref().map_or(&number.to_string(), FieldInfo::name))
+        };
         let mut value = WireValue::read(number, wire_type, rest).map_err(in_field)?;
         match &field {
             Some(field) if field.wire_type() == wire_type => self.values.push(value),
-            Some(field) if field.is_list() && !field.is_group() && wire_type == WireType::LengthDelimited => {
+            Some(field)
+                if field.is_list()
+                    && !field.is_group()
+                    && wire_type == WireType::LengthDelimited =>
+            {
                 while !value.bytes.is_empty() {
                     self.values.push(
-                        WireValue::read(number, field.wire_type(), &mut value.bytes).map_err(in_field)?,
+                        WireValue::read(number, field.wire_type(), &mut value.bytes)
+                            .map_err(in_field)?,
                     );
                 }
             }
@@ -147,17 +162,19 @@ impl<'a> WireMessage<'a> {
         Ok(())
     }
 
-    /// Keeps only the last member of each oneof, because setting one member clears the others. Consecutive occurrences of that member all
-    /// stay.
+    /// Keeps only the last member of each oneof, because setting one member clears the others.
+    /// Consecutive occurrences of that member all stay.
     fn remove_replaced_members(&mut self, descriptor: &MessageDescriptor) {
         let mut last_members = BTreeMap::new();
         self.values.reverse();
         self.values.retain(|value| {
-            let Some(oneof) = descriptor.get_field(value.number).and_then(|field| field.containing_oneof())
+            let Some(oneof) =
+                descriptor.get_field(value.number).and_then(|field| field.containing_oneof())
             else {
                 return true;
             };
-            let last = last_members.entry(oneof.path().last().copied()).or_insert(Some(value.number));
+            let last =
+                last_members.entry(oneof.path().last().copied()).or_insert(Some(value.number));
             last.take_if(|number| *number != value.number);
             last.is_some()
         });

@@ -32,8 +32,8 @@ fn without_type(members: &Map<String, Value>) -> impl Iterator<Item = (&String, 
 fn write_message(descriptor: &MessageDescriptor, json: &Value, out: &mut Vec<u8>) -> Result<()> {
     let number = match (JsonForm::of(descriptor), json) {
         (JsonForm::Text, Value::String(_)) => {
-            let message =
-                DynamicMessage::deserialize(descriptor.clone(), json).map_err(Error::invalid_record)?;
+            let message = DynamicMessage::deserialize(descriptor.clone(), json)
+                .map_err(Error::invalid_record)?;
             return message.encode(out).map_err(Error::invalid_record);
         }
         (JsonForm::Any, Value::Object(members)) if members.contains_key(TYPE_KEY) => {
@@ -54,7 +54,11 @@ fn write_message(descriptor: &MessageDescriptor, json: &Value, out: &mut Vec<u8>
     write_field(&FieldInfo::by_number(descriptor, number).ok_or_else(no_such_field)?, json, out)
 }
 
-fn write_any(any: &MessageDescriptor, members: &Map<String, Value>, out: &mut Vec<u8>) -> Result<()> {
+fn write_any(
+    any: &MessageDescriptor,
+    members: &Map<String, Value>,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let url = members[TYPE_KEY].as_str().unwrap_or_default();
     let descriptor = message_of_url(any, url)?;
     prost::encoding::string::encode(1, &url.to_owned(), out);
@@ -83,7 +87,8 @@ fn write_members<'a>(
             unknown = decode_base64(json).ok_or_else(|| mismatch("base64", json).in_field(name))?;
             continue;
         }
-        let field = FieldInfo::by_name(descriptor, name).ok_or_else(|| no_such_field().in_field(name))?;
+        let field =
+            FieldInfo::by_name(descriptor, name).ok_or_else(|| no_such_field().in_field(name))?;
         if (!json.is_null() || has_null_value(&field))
             && fields.insert(field.number(), (field, json)).is_some()
         {
@@ -94,13 +99,15 @@ fn write_members<'a>(
     if let Some(missing) = descriptor.fields().find(|field| field.is_required() && !is_set(field)) {
         return Err(Error::invalid_record("it is required, but missing").in_field(missing.name()));
     }
-    if let Some(second) = descriptor.oneofs().find_map(|oneof| oneof.fields().filter(is_set).nth(1)) {
-        return Err(Error::invalid_record("another field of its oneof is set too").in_field(second.name()));
+    if let Some(second) = descriptor.oneofs().find_map(|oneof| oneof.fields().filter(is_set).nth(1))
+    {
+        return Err(
+            Error::invalid_record("another field of its oneof is set too").in_field(second.name())
+        );
     }
     if !WireMessage::of_bytes(descriptor, &unknown).is_ok_and(|message| message.values.is_empty()) {
-        return Err(
-            Error::invalid_record("it must contain only fields that the schema lacks").in_field(UNKNOWN_KEY)
-        );
+        return Err(Error::invalid_record("it must contain only fields that the schema lacks")
+            .in_field(UNKNOWN_KEY));
     }
     for (field, json) in fields.values() {
         write_field(field, json, out).map_err(|error| error.in_field(field.name()))?;
@@ -109,7 +116,8 @@ fn write_members<'a>(
     Ok(())
 }
 
-/// Whether JSON's null is a value of this field. For all other fields, null means that the field is not set.
+/// Whether JSON's null is a value of this field. For all other fields, null means that the field is
+/// not set.
 fn has_null_value(field: &FieldInfo) -> bool {
     match field.kind() {
         _ if field.is_list() => false,
@@ -135,10 +143,13 @@ fn write_field(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()>
                 }
                 write_value(&value_field, value, out)
             };
-            write_delimited(field.number(), out, write_entry).map_err(|error| error.in_field(name))?;
+            write_delimited(field.number(), out, write_entry)
+                .map_err(|error| error.in_field(name))?;
         }
     } else if field.is_list() {
-        for (index, item) in json.as_array().ok_or_else(|| mismatch("an array", json))?.iter().enumerate() {
+        for (index, item) in
+            json.as_array().ok_or_else(|| mismatch("an array", json))?.iter().enumerate()
+        {
             let written = if field.is_packed() {
                 write_number(&kind, item, out)
             } else {
@@ -158,7 +169,8 @@ fn write_field(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()>
     Ok(())
 }
 
-/// Removes the field at `start` if all its bits are 0. That keeps `-0.0`, which compares equal to the default.
+/// Removes the field at `start` if all its bits are 0. That keeps `-0.0`, which compares equal to
+/// the default.
 fn remove_default(number: u32, start: usize, out: &mut Vec<u8>) {
     if out[start + key_len(number)..].iter().all(|byte| *byte == 0) {
         out.truncate(start);
@@ -173,8 +185,12 @@ fn write_value(field: &FieldInfo, json: &Value, out: &mut Vec<u8>) -> Result<()>
     match (field.kind(), json) {
         (Kind::Message(message), _) => write_message(&message, json, out)?,
         (Kind::String, Value::String(text)) => out.extend(text.as_bytes()),
-        (Kind::String, _) => out.extend(escaped_bytes(json).ok_or_else(|| mismatch("a string", json))?),
-        (Kind::Bytes, _) => out.extend(decode_base64(json).ok_or_else(|| mismatch("bytes in base64", json))?),
+        (Kind::String, _) => {
+            out.extend(escaped_bytes(json).ok_or_else(|| mismatch("a string", json))?)
+        }
+        (Kind::Bytes, _) => {
+            out.extend(decode_base64(json).ok_or_else(|| mismatch("bytes in base64", json))?)
+        }
         (kind, _) => write_number(&kind, json, out)?,
     }
     match field.wire_type() {

@@ -1,7 +1,8 @@
 //! Protobuf's JSON form, and our additions for the values that it cannot express.
 //!
-//! The conversion of `prost-reflect` is used only for the types whose form is a text. For whole messages it does not keep the value: it
-//! drops `-0.0` and unknown fields, rounds integers, and gives up on the message at the first field that has no JSON form.
+//! The conversion of `prost-reflect` is used only for the types whose form is a text. For whole
+//! messages it does not keep the value: it drops `-0.0` and unknown fields, rounds integers, and
+//! gives up on the message at the first field that has no JSON form.
 
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor};
 
@@ -33,7 +34,9 @@ impl JsonForm {
             Some("Any") => Self::Any,
             Some("Value") => Self::Value,
             Some("Struct" | "ListValue") => Self::OnlyField,
-            Some(_) if message.parent_file().name() == "google/protobuf/wrappers.proto" => Self::OnlyField,
+            Some(_) if message.parent_file().name() == "google/protobuf/wrappers.proto" => {
+                Self::OnlyField
+            }
             _ => Self::Object,
         }
     }
@@ -41,8 +44,11 @@ impl JsonForm {
 
 /// Returns the message that the type URL of an `Any` names.
 pub(super) fn message_of_url(any: &MessageDescriptor, url: &str) -> Result<MessageDescriptor> {
-    let message = url.rsplit_once('/').and_then(|(_, name)| any.parent_pool().get_message_by_name(name));
-    message.ok_or_else(|| Error::invalid_record(format_args!("the schema neither has nor imports `{url}`")))
+    let message =
+        url.rsplit_once('/').and_then(|(_, name)| any.parent_pool().get_message_by_name(name));
+    message.ok_or_else(|| {
+        Error::invalid_record(format_args!("the schema neither has nor imports `{url}`"))
+    })
 }
 
 pub(super) fn example(message: &MessageDescriptor) -> String {

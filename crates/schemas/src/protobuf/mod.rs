@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, HashMap};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use prost::Message;
 use prost_reflect::{
-    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor, ReflectMessage,
-    Value,
+    Cardinality, DescriptorPool, DynamicMessage, FileDescriptor, Kind, MessageDescriptor,
+    ReflectMessage, Value,
 };
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use serde::de::IgnoredAny;
@@ -22,7 +22,8 @@ use self::fields::FieldInfo;
 use crate::codec::{Codec, DEPTH_MAX, check_name};
 use crate::error::{Error, ErrorKind, Result};
 
-/// The file name for a schema from a registry, which has none of its own. Confluent uses the same name.
+/// The file name for a schema from a registry, which has none of its own. Confluent uses the same
+/// name.
 const FILE_NAME: &str = "default";
 
 /// A Protobuf file with its imports.
@@ -45,18 +46,22 @@ impl FileResolver for Files {
 impl ProtobufSchema {
     pub(crate) fn parse(text: &str, references: &[(String, String)]) -> Result<Self> {
         let mut files = HashMap::new();
-        // The library relies on the fields of the well-known types, so a reference cannot replace one.
+        // The library relies on the fields of the well-known types, so a reference cannot replace
+        // one.
         for (name, text) in
             references.iter().filter(|(name, _)| GoogleFileResolver::new().open_file(name).is_err())
         {
-            let file =
-                parse_file(name, text).map_err(|error| error.context(format_args!("import `{name}`")))?;
+            let file = parse_file(name, text)
+                .map_err(|error| error.context(format_args!("import `{name}`")))?;
             files.insert(name.clone(), file);
         }
         files.insert(FILE_NAME.to_owned(), parse_file(FILE_NAME, text)?);
         let mut compiler = protox::Compiler::with_file_resolver(Files(files));
         compiler.open_file(FILE_NAME).map_err(|error| compile_error(&error))?;
-        compiler.descriptor_pool().all_messages().try_for_each(|message| check_message(&message))?;
+        compiler
+            .descriptor_pool()
+            .all_messages()
+            .try_for_each(|message| check_message(&message))?;
         let file = compiler.descriptor_pool().get_file_by_name(FILE_NAME);
         Ok(Self { file: file.ok_or_else(|| Error::invalid_schema("the file is missing"))? })
     }
@@ -66,9 +71,13 @@ impl ProtobufSchema {
         let mut indexes = path.iter().map(|index| usize::try_from(*index).unwrap_or(usize::MAX));
         let first = self.file.messages().nth(indexes.next().unwrap_or(0));
         first
-            .and_then(|first| indexes.try_fold(first, |outer, index| outer.child_messages().nth(index)))
+            .and_then(|first| {
+                indexes.try_fold(first, |outer, index| outer.child_messages().nth(index))
+            })
             .ok_or_else(|| {
-                Error::invalid_record(format_args!("the schema has no message with the indexes {path:?}"))
+                Error::invalid_record(format_args!(
+                    "the schema has no message with the indexes {path:?}"
+                ))
             })
     }
 
@@ -91,22 +100,27 @@ impl Codec for ProtobufSchema {
     /// The name may omit the package.
     fn find_message(&self, name: Option<&str>) -> Result<Vec<i32>> {
         let find = |name: &str| {
-            self.file.parent_pool().get_message_by_name(name).filter(|found| found.parent_file() == self.file)
+            self.file
+                .parent_pool()
+                .get_message_by_name(name)
+                .filter(|found| found.parent_file() == self.file)
         };
         let found = match name {
-            Some(name) => find(name).or_else(|| find(&format!("{}.{name}", self.file.package_name()))),
+            Some(name) => {
+                find(name).or_else(|| find(&format!("{}.{name}", self.file.package_name())))
+            }
             None => self.file.messages().next(),
         };
         // A descriptor's path has a field number before each index.
-        found.map(|message| message.path().iter().copied().skip(1).step_by(2).collect()).ok_or_else(|| {
-            match name {
+        found.map(|message| message.path().iter().copied().skip(1).step_by(2).collect()).ok_or_else(
+            || match name {
                 Some(name) => Error::config(format_args!(
                     "the schema has no message `{name}`, only: {}",
                     self.message_names().join(", ")
                 )),
                 None => Error::config("the schema has no message"),
-            }
-        })
+            },
+        )
     }
 
     fn rival_message(&self, json: &[u8]) -> Option<String> {
@@ -114,8 +128,8 @@ impl Codec for ProtobufSchema {
         others.peek()?;
         let mut members: BTreeMap<String, IgnoredAny> = serde_json::from_slice(json).ok()?;
         members.remove(json::UNKNOWN_KEY);
-        let rival =
-            others.find(|other| members.keys().all(|name| FieldInfo::by_name(other, name).is_some()))?;
+        let rival = others
+            .find(|other| members.keys().all(|name| FieldInfo::by_name(other, name).is_some()))?;
         Some(rival.full_name().to_owned())
     }
 
@@ -135,15 +149,26 @@ impl Codec for ProtobufSchema {
 /// Returns the imports of a file that are not built in.
 pub(crate) fn imports(text: &str) -> Result<Vec<String>> {
     let file = parse_file(FILE_NAME, text)?;
-    Ok(file.file_descriptor_proto().dependency.iter().filter(|name| !is_built_in(name)).cloned().collect())
+    Ok(file
+        .file_descriptor_proto()
+        .dependency
+        .iter()
+        .filter(|name| !is_built_in(name))
+        .cloned()
+        .collect())
 }
 
 fn parse_file(name: &str, text: &str) -> Result<File> {
-    let no_editions =
-        || Error::new(ErrorKind::Unsupported, "Protobuf editions are not supported: use proto2 or proto3");
+    let no_editions = || {
+        Error::new(
+            ErrorKind::Unsupported,
+            "Protobuf editions are not supported: use proto2 or proto3",
+        )
+    };
     let file = match BASE64_STANDARD.decode(text.trim()) {
         Ok(mut bytes) if !bytes.is_empty() => {
-            // Override the file's name by appending the field again. In Protobuf, the last value wins.
+            // Override the file's name by appending the field again. In Protobuf, the last value
+            // wins.
             prost::encoding::string::encode(1, &name.to_owned(), &mut bytes);
             File::decode_file_descriptor_proto(bytes.as_slice()).map_err(|error| {
                 Error::invalid_schema(format_args!("neither text nor a descriptor: {error}"))
@@ -166,7 +191,9 @@ fn parse_file(name: &str, text: &str) -> Result<File> {
         Some(other) => return Err(Error::invalid_schema(format_args!("unknown syntax `{other}`"))),
     }
     let (own_type, bytes) = (descriptor.descriptor(), descriptor.encode_to_vec());
-    check_limits(&DynamicMessage::decode(own_type, bytes.as_slice()).map_err(Error::invalid_schema)?)?;
+    check_limits(
+        &DynamicMessage::decode(own_type, bytes.as_slice()).map_err(Error::invalid_schema)?,
+    )?;
     Ok(file)
 }
 
@@ -177,7 +204,9 @@ fn check_message(message: &MessageDescriptor) -> Result<()> {
         .get_message_by_name(name)
         .is_some_and(|known| known.parent_file().name() != message.parent_file().name())
     {
-        return Err(Error::invalid_schema(format_args!("it defines `{name}` again: import that instead")));
+        return Err(Error::invalid_schema(format_args!(
+            "it defines `{name}` again: import that instead"
+        )));
     }
     let kind = |number| {
         message
@@ -185,10 +214,13 @@ fn check_message(message: &MessageDescriptor) -> Result<()> {
             .filter(|field| field.cardinality() != Cardinality::Repeated)
             .map(|field| field.kind())
     };
-    let is_key =
-        |kind| !matches!(kind, Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_));
+    let is_key = |kind| {
+        !matches!(kind, Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_))
+    };
     if message.is_map_entry() && !(kind(1).is_some_and(is_key) && kind(2).is_some()) {
-        return Err(Error::invalid_schema(format_args!("the map entry `{name}` has no valid key and value")));
+        return Err(Error::invalid_schema(format_args!(
+            "the map entry `{name}` has no valid key and value"
+        )));
     }
     Ok(())
 }
@@ -218,12 +250,15 @@ fn check_limits(descriptor: &DynamicMessage) -> Result<()> {
     Ok(())
 }
 
-/// Converts an error of the compiler. It uses the `Debug` form, because only that has the line and the column.
+/// Converts an error of the compiler. It uses the `Debug` form, because only that has the line and
+/// the column.
 fn compile_error(error: &protox::Error) -> Error {
     let text = format!("{error:?}");
-    Error::invalid_schema(match text.strip_prefix(FILE_NAME).and_then(|rest| rest.strip_prefix(':')) {
-        Some(rest) if rest.starts_with(' ') => rest.trim_start().to_owned(),
-        Some(rest) => format!("line {rest}"),
-        None => text,
-    })
+    Error::invalid_schema(
+        match text.strip_prefix(FILE_NAME).and_then(|rest| rest.strip_prefix(':')) {
+            Some(rest) if rest.starts_with(' ') => rest.trim_start().to_owned(),
+            Some(rest) => format!("line {rest}"),
+            None => text,
+        },
+    )
 }

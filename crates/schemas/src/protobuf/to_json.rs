@@ -12,8 +12,13 @@ use super::json::{JsonForm, NULL_VALUE, UNKNOWN_KEY, message_of_url};
 use crate::codec::{BYTES_KEY, DEPTH_MAX, JsonOutput, TYPE_KEY, escape_key, too_deep};
 use crate::error::{Error, Result};
 
-/// Returns the number of unread bytes: all of them if the message knows none of the fields, and else none.
-pub(super) fn print(descriptor: &MessageDescriptor, payload: &[u8], out: &mut Vec<u8>) -> Result<usize> {
+/// Returns the number of unread bytes: all of them if the message knows none of the fields, and
+/// else none.
+pub(super) fn print(
+    descriptor: &MessageDescriptor,
+    payload: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<usize> {
     let message = WireMessage::of_bytes(descriptor, payload)?;
     let mut printer = MessagePrinter { json: JsonOutput::new(out, payload.len()), depth: 1 };
     printer.object(|this| this.members(descriptor, &message))?;
@@ -49,7 +54,9 @@ impl MessagePrinter<'_> {
 
     fn field(&mut self, field: &FieldInfo, values: &[WireValue<'_>]) -> Result<()> {
         match field.kind() {
-            Kind::Message(entry) if field.is_map() => self.object(|this| this.entries(&entry, values)),
+            Kind::Message(entry) if field.is_map() => {
+                self.object(|this| this.entries(&entry, values))
+            }
             kind if field.is_list() => {
                 self.json.out.push(b'[');
                 for (index, item) in values.iter().enumerate() {
@@ -154,7 +161,8 @@ impl MessagePrinter<'_> {
     }
 }
 
-/// Returns the field whose JSON stands for the whole message. A `Value` that is NaN has none, because it would come back as a string.
+/// Returns the field whose JSON stands for the whole message. A `Value` that is NaN has none,
+/// because it would come back as a string.
 fn representing_field(
     form: JsonForm,
     descriptor: &MessageDescriptor,
@@ -164,7 +172,9 @@ fn representing_field(
         _ if !message.unknown.is_empty() => return None,
         _ if form == JsonForm::OnlyField => 1,
         None | Some(WireValue { number: 1, bits: 1.., .. }) => return None,
-        Some(WireValue { number: 2, bits, .. }) if !f64::from_bits(*bits).is_finite() => return None,
+        Some(WireValue { number: 2, bits, .. }) if !f64::from_bits(*bits).is_finite() => {
+            return None;
+        }
         Some(value) => value.number,
     };
     FieldInfo::by_number(descriptor, number)

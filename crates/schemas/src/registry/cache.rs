@@ -12,12 +12,14 @@ use tokio::sync::watch;
 use super::worker::{Worker, stopped};
 use crate::error::{Error, ErrorKind, Result};
 
-/// How long an error is cached, so that many records with the same unknown id cause only one request.
+/// How long an error is cached, so that many records with the same unknown id cause only one
+/// request.
 const ERROR_LIFETIME: Duration = Duration::from_millis(500);
 const ENTRIES_MAX: usize = 1_000;
 /// The limit for the total size of the cached schema texts.
 const BYTES_MAX: usize = 16 << 20;
-/// Most programs have few topics and schemas, so this many entries can be looked up without hashing and without an atomic write.
+/// Most programs have few topics and schemas, so this many entries can be looked up without hashing
+/// and without an atomic write.
 const FIRST_ENTRIES: usize = 4;
 
 /// A value in a cache.
@@ -49,12 +51,20 @@ impl<K, V> Default for Cache<K, V> {
 impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
     /// Calls `read` if the key is known.
     #[inline]
-    pub(crate) fn with<Q: Eq + Hash + ?Sized, T>(&self, key: &Q, read: impl FnOnce(&Arc<V>) -> T) -> Option<T>
+    pub(crate) fn with<Q: Eq + Hash + ?Sized, T>(
+        &self,
+        key: &Q,
+        read: impl FnOnce(&Arc<V>) -> T,
+    ) -> Option<T>
     where
         K: Borrow<Q>,
     {
         let others;
-        let value = match self.first.iter().map_while(OnceLock::get).find(|(known, _)| known.borrow() == key)
+        let value = match self
+            .first
+            .iter()
+            .map_while(OnceLock::get)
+            .find(|(known, _)| known.borrow() == key)
         {
             Some((_, value)) => value,
             None => {
@@ -65,7 +75,8 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
         Some(read(value))
     }
 
-    /// Returns the value. Runs `load` on the worker, unless the key is known, is being loaded, or has just failed.
+    /// Returns the value. Runs `load` on the worker, unless the key is known, is being loaded, or
+    /// has just failed.
     pub(crate) async fn get(
         self: &Arc<Self>,
         worker: &Worker,
@@ -105,7 +116,8 @@ impl<K: Clone + Eq + Hash + Send + Sync + 'static, V: Weighted> Cache<K, V> {
                 }
             }
         };
-        let ended = milena::dependency(receiver.wait_for(Option::is_some)).await.map_err(stopped)?;
+        let ended =
+            milena::dependency(receiver.wait_for(Option::is_some)).await.map_err(stopped)?;
         ended.as_ref().map_or_else(|| Err(stopped("no result")), |(result, _)| result.clone())
     }
 
@@ -149,7 +161,10 @@ mod tests {
                 cache.insert(key, Arc::new(size));
                 assert!(cache.with(&key, |_| ()).is_some());
             }
-            assert_eq!((0..count).filter_map(|key| cache.with(&key, |_| ())).count(), FIRST_ENTRIES + kept);
+            assert_eq!(
+                (0..count).filter_map(|key| cache.with(&key, |_| ())).count(),
+                FIRST_ENTRIES + kept
+            );
         }
     }
 }

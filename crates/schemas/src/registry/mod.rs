@@ -1,6 +1,7 @@
 //! [`SchemaRegistry`]: the client of a registry with Confluent's REST API. Confluent: `CachedSchemaRegistryClient`.
 //!
-//! `Rest` sends the requests on the thread of the `Worker`. A `Cache` keeps the schemas by their ids.
+//! `Rest` sends the requests on the thread of the `Worker`. A `Cache` keeps the schemas by their
+//! ids.
 
 mod cache;
 mod rest;
@@ -31,8 +32,9 @@ const REFERENCE_DEPTH_MAX: usize = 32;
 
 /// The client of a schema registry, with a cache. Cheap to clone: create one, and share it.
 ///
-/// Its requests run on a thread of its own, so its futures work with any executor. It does not repeat a failed request, but tries each
-/// URL once. All methods can fail with [`ErrorKind::Unavailable`] and [`ErrorKind::Denied`].
+/// Its requests run on a thread of its own, so its futures work with any executor. It does not
+/// repeat a failed request, but tries each URL once. All methods can fail with
+/// [`ErrorKind::Unavailable`] and [`ErrorKind::Denied`].
 ///
 /// ```no_run
 /// # async fn run() -> Result<(), milena::BoxError> {
@@ -104,7 +106,8 @@ fn in_subject(subject: &str) -> impl Fn(Error) -> Error {
 }
 
 impl SchemaRegistry {
-    /// Creates a client with the default settings. It sends no request yet. Several URLs are separated by commas.
+    /// Creates a client with the default settings. It sends no request yet. Several URLs are
+    /// separated by commas.
     ///
     /// # Errors
     /// The URL is invalid.
@@ -112,8 +115,9 @@ impl SchemaRegistry {
         Self::from_settings([("schema.registry.url", url)])
     }
 
-    /// Creates a client from the settings of Confluent's clients, such as `schema.registry.url` and `basic.auth.user.info`. The book
-    /// lists them. It skips the settings of other clients, and reads the certificates.
+    /// Creates a client from the settings of Confluent's clients, such as `schema.registry.url` and
+    /// `basic.auth.user.info`. The book lists them. It skips the settings of other clients, and
+    /// reads the certificates.
     ///
     /// # Errors
     /// A value is invalid or missing, or a name that begins with `schema.registry.` is unknown.
@@ -121,12 +125,20 @@ impl SchemaRegistry {
         pairs: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>,
     ) -> Result<Self> {
         let mut settings = Settings::default();
-        pairs.into_iter().try_for_each(|(name, value)| settings.set(name.as_ref(), value.as_ref()))?;
+        pairs
+            .into_iter()
+            .try_for_each(|(name, value)| settings.set(name.as_ref(), value.as_ref()))?;
         let rest = Rest::new(&settings)?;
-        Ok(Self(Arc::new(Shared { settings, rest, worker: Worker::default(), schemas: Arc::default() })))
+        Ok(Self(Arc::new(Shared {
+            settings,
+            rest,
+            worker: Worker::default(),
+            schemas: Arc::default(),
+        })))
     }
 
-    /// Whether [`from_settings`](Self::from_settings) reads this setting. With it, a program can split one properties file.
+    /// Whether [`from_settings`](Self::from_settings) reads this setting. With it, a program can
+    /// split one properties file.
     pub fn is_setting(name: &str) -> bool {
         Settings::is_setting(name)
     }
@@ -168,10 +180,13 @@ impl SchemaRegistry {
     /// [`ErrorKind::NotFound`]: there is no such schema.
     pub async fn schema_by_id(&self, id: i32) -> Result<Schema> {
         let stored = self.get_schema(SchemaId::Number(id)).await;
-        stored.map(|stored| stored.schema).map_err(|error| error.context(format_args!("schema {id}")))
+        stored
+            .map(|stored| stored.schema)
+            .map_err(|error| error.context(format_args!("schema {id}")))
     }
 
-    /// Adds a version to a subject, unless the subject has this schema already. Returns the schema's id.
+    /// Adds a version to a subject, unless the subject has this schema already. Returns the
+    /// schema's id.
     ///
     /// # Errors
     /// [`ErrorKind::InvalidSchema`], or [`ErrorKind::Incompatible`] with the reasons.
@@ -187,10 +202,12 @@ impl SchemaRegistry {
         self.post(subject, "", schema).await
     }
 
-    /// Returns the reasons why the subject would refuse this schema as its next version. Empty if it is compatible.
+    /// Returns the reasons why the subject would refuse this schema as its next version. Empty if
+    /// it is compatible.
     ///
     /// # Errors
-    /// [`ErrorKind::InvalidSchema`]. Some registries return [`ErrorKind::NotFound`] for a new subject.
+    /// [`ErrorKind::InvalidSchema`]. Some registries return [`ErrorKind::NotFound`] for a new
+    /// subject.
     pub async fn check(&self, subject: &str, schema: &Schema) -> Result<Vec<String>> {
         #[derive(Deserialize)]
         struct Verdict {
@@ -198,7 +215,8 @@ impl SchemaRegistry {
             messages: Option<Vec<String>>,
         }
         let ask = |version: &str| {
-            let path = format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject));
+            let path =
+                format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject));
             self.call::<Verdict>("POST", path, Some(schema))
         };
         let verdict = match ask("").await {
@@ -215,18 +233,27 @@ impl SchemaRegistry {
 
     /// Deletes a version, or all versions of a subject, and returns their version numbers.
     ///
-    /// After a soft delete, records with these schemas can still be read. `permanent` removes them, even if they are soft-deleted already.
+    /// After a soft delete, records with these schemas can still be read. `permanent` removes them,
+    /// even if they are soft-deleted already.
     ///
     /// # Errors
     /// [`ErrorKind::NotFound`], or [`ErrorKind::Refused`] if another schema refers to the version.
-    pub async fn delete(&self, subject: &str, version: Option<Version>, permanent: bool) -> Result<Vec<i32>> {
-        // After the soft delete, `latest` would refer to a different version, so the permanent delete uses the number.
+    pub async fn delete(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        permanent: bool,
+    ) -> Result<Vec<i32>> {
+        // After the soft delete, `latest` would refer to a different version, so the permanent
+        // delete uses the number.
         let version = match self.send_delete(subject, version, "").await {
             Ok(deleted) if permanent => {
                 version.and(deleted.first().copied().map(Version::Number)).or(version)
             }
             Err(error)
-                if permanent && error.kind() == ErrorKind::NotFound && version != Some(Version::Latest) =>
+                if permanent
+                    && error.kind() == ErrorKind::NotFound
+                    && version != Some(Version::Latest) =>
             {
                 version
             }
@@ -235,7 +262,12 @@ impl SchemaRegistry {
         self.send_delete(subject, version, "?permanent=true").await
     }
 
-    async fn send_delete(&self, subject: &str, version: Option<Version>, query: &str) -> Result<Vec<i32>> {
+    async fn send_delete(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        query: &str,
+    ) -> Result<Vec<i32>> {
         let path = subject_path(subject);
         let deleted = match version {
             Some(version) => self
@@ -247,7 +279,8 @@ impl SchemaRegistry {
         deleted.map_err(in_subject(subject))
     }
 
-    /// Returns the level that applies to a subject, such as `BACKWARD`: its own, or else that of the registry.
+    /// Returns the level that applies to a subject, such as `BACKWARD`: its own, or else that of
+    /// the registry.
     ///
     /// # Errors
     /// The registry cannot be asked.
@@ -264,7 +297,9 @@ impl SchemaRegistry {
             _ => {}
         }
         let global: Config = self.call("GET", "/config".to_owned(), None).await?;
-        global.level.ok_or_else(|| Error::new(ErrorKind::NotFound, "the registry has no compatibility level"))
+        global.level.ok_or_else(|| {
+            Error::new(ErrorKind::NotFound, "the registry has no compatibility level")
+        })
     }
 
     /// Gets the references of a schema from the registry, and parses it.
@@ -275,11 +310,13 @@ impl SchemaRegistry {
         let mut resolution = Resolution::default();
         self.resolve(schema, &mut resolution).await?;
         let (format, text) = (schema.format, schema.text.clone());
-        self.blocking(move || ParsedSchema::parse_registered(format, &text, &resolution.texts)).await
+        self.blocking(move || ParsedSchema::parse_registered(format, &text, &resolution.texts))
+            .await
     }
 
-    /// Registers the references of a local schema, such as the imports of a `.proto` file, each with its name as the subject. Returns the
-    /// schema with these references, which is not yet registered. With `auto.register.schemas=false`, they are only looked up.
+    /// Registers the references of a local schema, such as the imports of a `.proto` file, each
+    /// with its name as the subject. Returns the schema with these references, which is not yet
+    /// registered. With `auto.register.schemas=false`, they are only looked up.
     ///
     /// # Errors
     /// Those of [`register`](Self::register) and [`look_up`](Self::look_up).
@@ -323,7 +360,9 @@ impl SchemaRegistry {
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        self.worker().run(async move { tokio::task::spawn_blocking(work).await.map_err(stopped)? }).await
+        self.worker()
+            .run(async move { tokio::task::spawn_blocking(work).await.map_err(stopped)? })
+            .await
     }
 
     pub(crate) async fn known_schema(&self, id: SchemaId) -> Result<Arc<KnownSchema>> {
@@ -338,7 +377,8 @@ impl SchemaRegistry {
                 Err(error) => Err(error),
             };
             match parsed {
-                // Do not cache this error permanently: the registry may come back, or a missing reference may still be registered.
+                // Do not cache this error permanently: the registry may come back, or a missing
+                // reference may still be registered.
                 Err(error) if error.is_unavailable() || !schema.references.is_empty() => Err(error),
                 parsed => Ok(KnownSchema {
                     number: if let SchemaId::Number(id) = id { Some(id) } else { number },
@@ -374,9 +414,11 @@ impl SchemaRegistry {
 
     async fn get_schema(&self, id: SchemaId) -> Result<Stored> {
         let kind = if matches!(id, SchemaId::Number(_)) { "ids" } else { "guids" };
-        self.call("GET", format!("/schemas/{kind}/{id}"), None).await.map_err(|error| match error.kind() {
-            ErrorKind::NotFound => error.context("the registry does not have it"),
-            _ => error,
+        self.call("GET", format!("/schemas/{kind}/{id}"), None).await.map_err(|error| {
+            match error.kind() {
+                ErrorKind::NotFound => error.context("the registry does not have it"),
+                _ => error,
+            }
         })
     }
 
@@ -397,10 +439,13 @@ impl SchemaRegistry {
             .map_err(Error::invalid_schema)?
             .unwrap_or_default();
         let registry = self.clone();
-        self.worker().run(Box::pin(async move { registry.0.rest.call(method, &path, &body).await })).await
+        self.worker()
+            .run(Box::pin(async move { registry.0.rest.call(method, &path, &body).await }))
+            .await
     }
 
-    /// Adds the texts of the direct and indirect references, each after its own. If two versions have the same name, the first one wins.
+    /// Adds the texts of the direct and indirect references, each after its own. If two versions
+    /// have the same name, the first one wins.
     fn resolve<'a>(
         &'a self,
         schema: &'a Schema,
@@ -430,10 +475,15 @@ impl SchemaRegistry {
                 } else {
                     (Version::Number(*version), "?deleted=true")
                 };
-                let stored: Stored = self.get_version(subject, version, query).await.map_err(|error| {
-                    let kind = if error.is_unavailable() { error.kind() } else { ErrorKind::InvalidSchema };
-                    error.with_kind(kind).context(format_args!("reference `{name}`"))
-                })?;
+                let stored: Stored =
+                    self.get_version(subject, version, query).await.map_err(|error| {
+                        let kind = if error.is_unavailable() {
+                            error.kind()
+                        } else {
+                            ErrorKind::InvalidSchema
+                        };
+                        error.with_kind(kind).context(format_args!("reference `{name}`"))
+                    })?;
                 check_size(&stored.schema.text, &found.texts)?;
                 found.seen.push(reference.clone());
                 found.open.push(reference.clone());
@@ -446,13 +496,15 @@ impl SchemaRegistry {
     }
 }
 
-/// Builds a schema with its references. A Protobuf file gets those that it imports, and the other formats get all of `known`.
+/// Builds a schema with its references. A Protobuf file gets those that it imports, and the other
+/// formats get all of `known`.
 fn with_references(format: Format, text: &str, known: &[Reference]) -> Result<Schema> {
     let mut schema = Schema::new(format, text);
     schema.references = match format {
         #[cfg(feature = "protobuf")]
         Format::Protobuf => {
-            let imports = crate::parsed::on_parser_thread(format, || crate::protobuf::imports(text))?;
+            let imports =
+                crate::parsed::on_parser_thread(format, || crate::protobuf::imports(text))?;
             known.iter().filter(|reference| imports.contains(&reference.name)).cloned().collect()
         }
         _ => known.to_vec(),

@@ -67,8 +67,13 @@ impl Rest {
         let Settings { credentials: given, ssl, connect_timeout, read_timeout, .. } = settings;
         let client = |url: &str, name: &str| {
             let invalid = |error| Error::config(format_args!("`{name}`: {error}"));
-            if !["http://", "https://"].iter().any(|scheme| url.to_ascii_lowercase().starts_with(scheme)) {
-                return Err(invalid(SecurityError::new("expected http://HOST:PORT or https://HOST:PORT")));
+            if !["http://", "https://"]
+                .iter()
+                .any(|scheme| url.to_ascii_lowercase().starts_with(scheme))
+            {
+                return Err(invalid(SecurityError::new(
+                    "expected http://HOST:PORT or https://HOST:PORT",
+                )));
             }
             HttpClient::new(url, ssl, *connect_timeout, *read_timeout).map_err(invalid)
         };
@@ -80,8 +85,9 @@ impl Rest {
         let (mut authorization, mut oauth) = (None, None);
         match source {
             Some(CredentialSource::UserInfo) => {
-                authorization =
-                    Some(basic(required(given.user_info.as_ref(), "basic.auth.user.info")?.as_ref()));
+                authorization = Some(basic(
+                    required(given.user_info.as_ref(), "basic.auth.user.info")?.as_ref(),
+                ));
             }
             Some(CredentialSource::StaticToken) => {
                 authorization = Some(bearer(&required(given.token.as_ref(), "bearer.auth.token")?));
@@ -92,7 +98,10 @@ impl Rest {
                     http: client(required(given.issuer_url.as_ref(), name)?.expose(), name)?,
                     grant: Grant::ClientSecret {
                         id: required(given.client_id.as_ref(), "bearer.auth.client.id")?,
-                        secret: required(given.client_secret.as_ref(), "bearer.auth.client.secret")?,
+                        secret: required(
+                            given.client_secret.as_ref(),
+                            "bearer.auth.client.secret",
+                        )?,
                         is_url_encoded: false,
                     },
                     scope: given.scope.clone(),
@@ -107,8 +116,8 @@ impl Rest {
             let (user_info, rest) =
                 rest.rsplit_once('@').map_or((None, rest), |(user, rest)| (Some(user), rest));
             let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
-            let own =
-                user_info.map(|text| basic(Secret::new(Vec::from_iter(percent_decode_str(text))).as_ref()));
+            let own = user_info
+                .map(|text| basic(Secret::new(Vec::from_iter(percent_decode_str(text))).as_ref()));
             let mut http = client(&url, "schema.registry.url")?;
             if let Some((host, port)) = &settings.socks5_proxy {
                 http = http.with_socks5_proxy(host, *port);
@@ -132,7 +141,12 @@ impl Rest {
     }
 
     /// Tries each server once, until one is available.
-    pub(super) async fn call<T: DeserializeOwned>(&self, method: &str, path: &str, body: &[u8]) -> Result<T> {
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+    ) -> Result<T> {
         let _permit = self.permits.acquire().await;
         let token = self.token().await?;
         let (first, mut attempts) = (self.current.load(Ordering::Relaxed), 0);
@@ -141,10 +155,18 @@ impl Rest {
             let Server { http, authorization } = &self.servers[index];
             let mut headers = self.headers.clone();
             headers.extend(
-                token.clone().or_else(|| authorization.clone()).map(|value| ("Authorization", value)),
+                token
+                    .clone()
+                    .or_else(|| authorization.clone())
+                    .map(|value| ("Authorization", value)),
             );
-            let request =
-                HttpRequest { method, path, headers: &headers, body, response_bytes_max: RESPONSE_BYTES_MAX };
+            let request = HttpRequest {
+                method,
+                path,
+                headers: &headers,
+                body,
+                response_bytes_max: RESPONSE_BYTES_MAX,
+            };
             let result = match http.send(request).await {
                 Ok(response) => {
                     if let (401, Some(oauth)) = (response.status, &self.oauth) {
@@ -155,7 +177,8 @@ impl Rest {
                 Err(error) => Err(unusable(&error).context("cannot reach the schema registry")),
             };
             attempts += 1;
-            if attempts == self.servers.len() || !result.as_ref().is_err_and(Error::is_unavailable) {
+            if attempts == self.servers.len() || !result.as_ref().is_err_and(Error::is_unavailable)
+            {
                 self.current.store(index, Ordering::Relaxed);
                 return result;
             }
@@ -168,9 +191,11 @@ impl Rest {
         if token.as_ref().is_none_or(|(_, refresh_at)| now >= *refresh_at) {
             let endpoint = Arc::clone(&oauth.endpoint);
             let fetched = tokio::task::spawn_blocking(move || endpoint.fetch()).await;
-            let fetched = fetched.unwrap_or_else(|error| Err(SecurityError::retriable(error.to_string())));
-            let fetched = fetched
-                .map_err(|error| unusable(&error).context("cannot get a token for the schema registry"))?;
+            let fetched =
+                fetched.unwrap_or_else(|error| Err(SecurityError::retriable(error.to_string())));
+            let fetched = fetched.map_err(|error| {
+                unusable(&error).context("cannot get a token for the schema registry")
+            })?;
             let lifetime = fetched.expires_at.duration_since(now).unwrap_or_default();
             *token = Some((bearer(&fetched.value), now + lifetime / 5 * 4));
         }
@@ -182,8 +207,8 @@ fn unusable(error: &SecurityError) -> Error {
     Error::new(if error.is_retriable() { ErrorKind::Unavailable } else { ErrorKind::Denied }, error)
 }
 
-/// Turns a response into a value or an error. Only the registry's own error codes say that something does not exist. A plain 404 can come
-/// from a proxy, or from a wrong URL.
+/// Turns a response into a value or an error. Only the registry's own error codes say that
+/// something does not exist. A plain 404 can come from a proxy, or from a wrong URL.
 fn interpret<T: DeserializeOwned>(
     response: &HttpResponse,
     method: &str,
@@ -191,10 +216,12 @@ fn interpret<T: DeserializeOwned>(
     server: &str,
 ) -> Result<T> {
     let (status, body) = (response.status, response.body.expose());
-    let failure = |kind, text: &str| Error::new(kind, format_args!("the schema registry at {server} {text}"));
+    let failure =
+        |kind, text: &str| Error::new(kind, format_args!("the schema registry at {server} {text}"));
     let not_a_registry = || {
         Error::foreign_response(format_args!(
-            "the schema registry at {server} responded to {path} with HTTP {status}, but not like a registry: check its URL"
+            "the schema registry at {server} responded to {path} with HTTP {status}, but not like \
+             a registry: check its URL"
         ))
     };
     if (200..300).contains(&status) {
@@ -207,19 +234,22 @@ fn interpret<T: DeserializeOwned>(
         return serde_json::from_slice(body).map_err(|_| not_a_registry());
     }
     let refusal = serde_json::from_slice::<Refusal>(body).ok();
-    let reason = refusal.as_ref().map_or(format!("HTTP {status}"), |Refusal { error_code, message }| {
-        format!("{message} (error {error_code})")
-    });
+    let reason =
+        refusal.as_ref().map_or(format!("HTTP {status}"), |Refusal { error_code, message }| {
+            format!("{message} (error {error_code})")
+        });
     let kind = match (status, refusal.map(|refusal| refusal.error_code)) {
         (401 | 403 | 407, _) => {
-            let text = format!("denied the request: {reason}. Check `basic.auth.user.info` or the token");
+            let text =
+                format!("denied the request: {reason}. Check `basic.auth.user.info` or the token");
             return Err(failure(ErrorKind::Denied, &text));
         }
         (408 | 429 | 500.., _) => {
             return Err(failure(ErrorKind::Unavailable, &format!("is not available: {reason}")));
         }
         (404, Some(40401..=40499)) => ErrorKind::NotFound,
-        // A registry has no other reason to refuse a read, so the error must not be blamed on the record.
+        // A registry has no other reason to refuse a read, so the error must not be blamed on the
+        // record.
         _ if method == "GET" => return Err(not_a_registry()),
         (409, Some(_)) => ErrorKind::Incompatible,
         (422, Some(42201)) | (413, _) => ErrorKind::InvalidSchema,

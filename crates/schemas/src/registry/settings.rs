@@ -8,7 +8,8 @@ use milena_security::tls::{SslSettings, SslSettingsPlace};
 
 use crate::error::{Error, Result};
 
-/// As in Java, each setting may also have this before its name. The `ssl.*` settings need it, because the brokers have their own.
+/// As in Java, each setting may also have this before its name. The `ssl.*` settings need it,
+/// because the brokers have their own.
 const PREFIX: &str = "schema.registry.";
 
 /// How a serializer names its subject.
@@ -96,8 +97,10 @@ const SETTINGS: [(&str, Setter); 22] = [
     }),
     ("basic.auth.user.info", |all, value| text(&mut all.credentials.user_info, value)),
     ("bearer.auth.credentials.source", |all, value| {
-        let sources =
-            [("STATIC_TOKEN", CredentialSource::StaticToken), ("OAUTHBEARER", CredentialSource::OAuth)];
+        let sources = [
+            ("STATIC_TOKEN", CredentialSource::StaticToken),
+            ("OAUTHBEARER", CredentialSource::OAuth),
+        ];
         one_of(value, &sources).map(|source| all.credentials.bearer_source = Some(source))
     }),
     ("bearer.auth.token", |all, value| text(&mut all.credentials.token, value)),
@@ -107,7 +110,9 @@ const SETTINGS: [(&str, Setter); 22] = [
     ("bearer.auth.scope", |all, value| text(&mut all.credentials.scope, value)),
     ("bearer.auth.logical.cluster", |all, value| text(&mut all.credentials.logical_cluster, value)),
     ("bearer.auth.identity.pool.id", |all, value| text(&mut all.credentials.identity_pool, value)),
-    ("http.connect.timeout.ms", |all, value| millis(value).map(|timeout| all.connect_timeout = timeout)),
+    ("http.connect.timeout.ms", |all, value| {
+        millis(value).map(|timeout| all.connect_timeout = timeout)
+    }),
     ("http.read.timeout.ms", |all, value| millis(value).map(|timeout| all.read_timeout = timeout)),
     // The clients of Kafka have it too. With the prefix, it applies only to the registry.
     ("milena.socks5.proxy", |all, value| {
@@ -116,14 +121,22 @@ const SETTINGS: [(&str, Setter); 22] = [
             .map_err(Error::config)
     }),
     ("auto.register.schemas", |all, value| boolean(value).map(|is_on| all.auto_registers = is_on)),
-    ("use.latest.version", |all, value| boolean(value).map(|is_on| all.uses_latest_version = is_on)),
+    ("use.latest.version", |all, value| {
+        boolean(value).map(|is_on| all.uses_latest_version = is_on)
+    }),
     ("normalize.schemas", |all, value| boolean(value).map(|is_on| all.normalizes = is_on)),
-    ("json.fail.invalid.schema", |all, value| boolean(value).map(|is_on| all.validates_json = Some(is_on))),
-    ("key.subject.name.strategy", |all, value| strategy(value).map(|strategy| all.key.strategy = strategy)),
+    ("json.fail.invalid.schema", |all, value| {
+        boolean(value).map(|is_on| all.validates_json = Some(is_on))
+    }),
+    ("key.subject.name.strategy", |all, value| {
+        strategy(value).map(|strategy| all.key.strategy = strategy)
+    }),
     ("value.subject.name.strategy", |all, value| {
         strategy(value).map(|strategy| all.value.strategy = strategy)
     }),
-    ("key.schema.id.serializer", |all, value| is_header(value).map(|is_on| all.key.has_id_in_header = is_on)),
+    ("key.schema.id.serializer", |all, value| {
+        is_header(value).map(|is_on| all.key.has_id_in_header = is_on)
+    }),
     ("value.schema.id.serializer", |all, value| {
         is_header(value).map(|is_on| all.value.has_id_in_header = is_on)
     }),
@@ -149,7 +162,9 @@ impl Settings {
             (None, None) => {}
             // The names of librdkafka.
             (None, Some("ssl.ca.location")) => self.ssl.truststore.location = Some(value.into()),
-            (None, Some("ssl.certificate.location")) => self.ssl.keystore.location = Some(value.into()),
+            (None, Some("ssl.certificate.location")) => {
+                self.ssl.keystore.location = Some(value.into())
+            }
             (None, Some("ssl.key.location")) => self.ssl.key_location = Some(value.into()),
             (None, Some(short)) => {
                 if !self
@@ -180,12 +195,14 @@ fn text<'a, T: From<&'a str>>(field: &mut Option<T>, value: &'a str) -> Result<(
 /// The name of a Java class may have its package.
 fn one_of<T: Copy>(value: &str, choices: &[(&str, T)]) -> Result<T> {
     let name = value.rsplit('.').next().unwrap_or_default();
-    choices.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, choice)| *choice).ok_or_else(
-        || {
+    choices
+        .iter()
+        .find(|(known, _)| known.eq_ignore_ascii_case(name))
+        .map(|(_, choice)| *choice)
+        .ok_or_else(|| {
             let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
             Error::config(format_args!("`{value}` is not supported: use one of {names}"))
-        },
-    )
+        })
 }
 
 fn boolean(value: &str) -> Result<bool> {

@@ -1,6 +1,7 @@
 //! [`Worker`]: the thread on which a registry's requests run.
 //!
-//! So callers can use any executor, and a request continues when its caller times out: the next attempt finds the schema.
+//! So callers can use any executor, and a request continues when its caller times out: the next
+//! attempt finds the schema.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -31,7 +32,8 @@ impl Worker {
         &self,
         task: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Result<T> {
-        // The task marks its own outages, because the registry can also refuse a record. The tuple passes its result on unchanged.
+        // The task marks its own outages, because the registry can also refuse a record. The tuple
+        // passes its result on unchanged.
         let task = self.spawn(async { (task.await,) })?;
         milena::dependency(task).await.map_err(stopped)?.0
     }
@@ -53,5 +55,8 @@ fn start() -> std::io::Result<(Handle, oneshot::Sender<()>)> {
 }
 
 pub(super) fn stopped(error: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::Unavailable, format_args!("the thread for the schema registry has failed: {error}"))
+    Error::new(
+        ErrorKind::Unavailable,
+        format_args!("the thread for the schema registry has failed: {error}"),
+    )
 }

@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 use crate::codec::{NAME_BYTES_MAX, SCHEMA_BYTES_MAX};
 use crate::schema::{Format, Reference};
 
-const PRIMITIVES: [&str; 8] = ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
+const PRIMITIVES: [&str; 8] =
+    ["null", "boolean", "int", "long", "float", "double", "bytes", "string"];
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -33,15 +34,17 @@ impl Content {
         self.schema_type.unwrap_or(Format::Avro)
     }
 
-    /// Returns a hash in the form of a UUID. It does not depend on white space, comments, the order of JSON's keys, or the way in which
-    /// a name is written. `printed` is the printer's text of a Protobuf schema.
+    /// Returns a hash in the form of a UUID. It does not depend on white space, comments, the order
+    /// of JSON's keys, or the way in which a name is written. `printed` is the printer's text of a
+    /// Protobuf schema.
     pub(super) fn fingerprint(&self, printed: Option<&str>) -> String {
         let mut text = match printed {
             Some(printed) => printed.into(),
             None => serde_json::from_str(&self.format().standard_text(&self.schema))
                 .unwrap_or_else(|_| Value::from(&*self.schema)),
         };
-        // A schema that another program wrote to `_schemas` has not been checked against the limits.
+        // A schema that another program wrote to `_schemas` has not been checked against the
+        // limits.
         if self.format() == Format::Avro && self.schema.len() <= SCHEMA_BYTES_MAX {
             canonicalize_avro(&mut text, "");
         }
@@ -50,8 +53,10 @@ impl Content {
         references.sort();
         let mut all = json!([self.format(), text, references, self.metadata, self.rule_set]);
         all.sort_all_objects();
-        let mut hex: String =
-            Sha256::digest(all.to_string())[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+        let mut hex: String = Sha256::digest(all.to_string())[..16]
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
         for at in [20, 16, 12, 8] {
             hex.insert(at, '-');
         }
@@ -61,13 +66,16 @@ impl Content {
 
 /// Gives all names their namespace, and all primitive types their short form.
 fn canonicalize_avro(schema: &mut Value, namespace: &str) {
-    let qualify = |name: &str, namespace: &str| match name.contains('.') || PRIMITIVES.contains(&name) {
-        true => name.to_owned(),
-        false => format!("{namespace:.NAME_BYTES_MAX$}.{name}"),
-    };
+    let qualify =
+        |name: &str, namespace: &str| match name.contains('.') || PRIMITIVES.contains(&name) {
+            true => name.to_owned(),
+            false => format!("{namespace:.NAME_BYTES_MAX$}.{name}"),
+        };
     match schema {
         Value::String(name) => *name = qualify(name, namespace),
-        Value::Array(branches) => branches.iter_mut().for_each(|branch| canonicalize_avro(branch, namespace)),
+        Value::Array(branches) => {
+            branches.iter_mut().for_each(|branch| canonicalize_avro(branch, namespace))
+        }
         Value::Object(object) if object.len() == 1 && object.contains_key("type") => {
             *schema = schema["type"].take();
             canonicalize_avro(schema, namespace);
@@ -80,7 +88,8 @@ fn canonicalize_avro(schema: &mut Value, namespace: &str) {
             ) {
                 let declared = object.remove("namespace");
                 let name = object.get("name").and_then(Value::as_str).unwrap_or_default();
-                let name = qualify(name, declared.as_ref().and_then(Value::as_str).unwrap_or(&namespace));
+                let name =
+                    qualify(name, declared.as_ref().and_then(Value::as_str).unwrap_or(&namespace));
                 name.rsplit_once('.').unwrap_or_default().0.clone_into(&mut namespace);
                 object.insert("name".to_owned(), name.into());
             }

@@ -35,8 +35,8 @@ const MAX_BUFFERED_BYTES: usize = 128 << 20;
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause after an error of `accept`, which usually means that no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// The accepted content types; the first is the default. A web page cannot send any of them to another site without a CORS preflight, which
-/// protects against cross-site request forgery.
+/// The accepted content types; the first is the default. A web page cannot send any of them to
+/// another site without a CORS preflight, which protects against cross-site request forgery.
 const MEDIA_TYPES: [&str; 4] = [
     "application/vnd.schemaregistry.v1+json",
     "application/vnd.schemaregistry+json",
@@ -53,12 +53,17 @@ struct Server {
 
 /// Serves connections until it is dropped.
 pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
-    let private_host = listener.address.ip().is_loopback().then(|| listener.advertised_host.clone());
-    let server =
-        Arc::new(Server { store, memory: Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)), private_host });
-    // Each connection has a reference-counted marker. The count is higher while a request is handled, which shows that the connection is
-    // busy.
-    let (mut connections, mut oldest_first) = (JoinSet::new(), VecDeque::<(AbortHandle, Arc<()>)>::new());
+    let private_host =
+        listener.address.ip().is_loopback().then(|| listener.advertised_host.clone());
+    let server = Arc::new(Server {
+        store,
+        memory: Arc::new(Semaphore::new(MAX_BUFFERED_BYTES)),
+        private_host,
+    });
+    // Each connection has a reference-counted marker. The count is higher while a request is
+    // handled, which shows that the connection is busy.
+    let (mut connections, mut oldest_first) =
+        (JoinSet::new(), VecDeque::<(AbortHandle, Arc<()>)>::new());
     loop {
         let Ok(stream) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
@@ -68,7 +73,10 @@ pub(super) async fn serve(mut listener: ServiceListener, store: Store) {
         oldest_first.retain(|(connection, _)| !connection.is_finished());
         if oldest_first.len() == MAX_CONNECTIONS {
             let idle = oldest_first.iter().position(|(_, mark)| Arc::strong_count(mark) == 1);
-            oldest_first.remove(idle.unwrap_or(0)).iter().for_each(|(connection, _)| connection.abort());
+            oldest_first
+                .remove(idle.unwrap_or(0))
+                .iter()
+                .for_each(|(connection, _)| connection.abort());
         }
         let (server, mark) = (Arc::clone(&server), Arc::new(()));
         let weak_mark = Arc::downgrade(&mark);
@@ -103,8 +111,10 @@ impl AsRef<[u8]> for CountedBody {
 impl Server {
     async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
         let accepted = header(&request, &ACCEPT);
-        let media_type =
-            MEDIA_TYPES[..3].iter().find(|name| accepted.contains(**name)).unwrap_or(&MEDIA_TYPES[0]);
+        let media_type = MEDIA_TYPES[..3]
+            .iter()
+            .find(|name| accepted.contains(**name))
+            .unwrap_or(&MEDIA_TYPES[0]);
         let (status, body) = match self.handle(request).await {
             Ok(body) => (200, Bytes::from_owner(body)),
             Err(error) => (
@@ -113,7 +123,8 @@ impl Server {
             ),
         };
         let mut response = Response::new(Full::new(body));
-        *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        *response.status_mut() =
+            StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
         response
     }
@@ -123,7 +134,8 @@ impl Server {
         let body = timeout(READ_TIMEOUT, self.read_body(request.body_mut(), &mut memory)).await;
         let body = body.map_err(|_| ApiError::new(408, "timed out waiting for the body"))??;
         self.check_host(header(&request, &HOST))?;
-        let media_type = header(&request, &CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
+        let media_type =
+            header(&request, &CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
         let is_from_browser = request.headers().contains_key("origin");
         if !body.is_empty()
             && !MEDIA_TYPES.iter().any(|name| name.eq_ignore_ascii_case(media_type))
@@ -137,7 +149,8 @@ impl Server {
         let uri = request.uri();
         let path = uri.path().strip_prefix('/').unwrap_or_default();
         let path = path.strip_suffix('/').unwrap_or(path).split('/').filter(|_| !path.is_empty());
-        let pairs = uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
+        let pairs =
+            uri.query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
         let request = ApiRequest {
             method: request.method().to_string(),
             path: path.map(decode).collect::<ApiResult<_>>()?,
@@ -150,10 +163,15 @@ impl Server {
         Ok(CountedBody { _memory: self.reserve(text.len())?, text })
     }
 
-    async fn read_body(&self, body: &mut Incoming, memory: &mut OwnedSemaphorePermit) -> ApiResult<Vec<u8>> {
+    async fn read_body(
+        &self,
+        body: &mut Incoming,
+        memory: &mut OwnedSemaphorePermit,
+    ) -> ApiResult<Vec<u8>> {
         let mut bytes = Vec::new();
         while let Some(frame) = body.frame().await {
-            let chunk = frame.map_err(|error| ApiError::new(400, error))?.into_data().unwrap_or_default();
+            let chunk =
+                frame.map_err(|error| ApiError::new(400, error))?.into_data().unwrap_or_default();
             if bytes.len() + chunk.len() > MAX_BODY_BYTES {
                 return Err(ApiError::new(
                     413,
@@ -167,15 +185,18 @@ impl Server {
     }
 
     fn reserve(&self, bytes: usize) -> ApiResult<OwnedSemaphorePermit> {
-        let permit = Arc::clone(&self.memory).try_acquire_many_owned(bytes.try_into().unwrap_or(u32::MAX));
-        permit.map_err(|_| ApiError::new(503, "too many large requests at the same time: try again"))
+        let permit =
+            Arc::clone(&self.memory).try_acquire_many_owned(bytes.try_into().unwrap_or(u32::MAX));
+        permit
+            .map_err(|_| ApiError::new(503, "too many large requests at the same time: try again"))
     }
 
-    /// Refuses a foreign Host header, because a web site can point its own name to the loopback address (DNS rebinding). Names below
-    /// `.internal` are allowed for containers.
+    /// Refuses a foreign Host header, because a web site can point its own name to the loopback
+    /// address (DNS rebinding). Names below `.internal` are allowed for containers.
     fn check_host(&self, authority: &str) -> ApiResult<()> {
         let host = authority.split(':').next().unwrap_or_default();
-        let is_local = !host.contains('.') || host.ends_with(".internal") || host.parse::<IpAddr>().is_ok();
+        let is_local =
+            !host.contains('.') || host.ends_with(".internal") || host.parse::<IpAddr>().is_ok();
         if is_local || self.private_host.as_ref().is_none_or(|own| own.eq_ignore_ascii_case(host)) {
             return Ok(());
         }

@@ -1,4 +1,5 @@
-//! A schema registry in the embedded cluster, with the REST API of Confluent's. It is for tests, as the cluster is.
+//! A schema registry in the embedded cluster, with the REST API of Confluent's. It is for tests, as
+//! the cluster is.
 //!
 //! ```
 //! use milena_broker::EmbeddedCluster;
@@ -16,23 +17,29 @@
 //!
 //! # Which changes it accepts
 //!
-//! - **Avro** follows the resolution rules of its specification, as Java's library does. Logical types are ignored.
-//! - **Protobuf** compares fields by their numbers. You can add, remove and rename fields, add messages, change enums, and change a type to
-//!   one with the same encoding, such as `int32` to `int64`. You cannot change the package, remove a message, change a field's message
-//!   type, change `required`, or change `repeated` for numbers. Nor can you move a field out of a oneof that remains, or combine fields
-//!   into a oneof if they could be set together before.
-//! - **JSON Schema** requires the reader to accept every value that the writer allows. So you can add a property only to an object with
-//!   `additionalProperties: false`, because otherwise old records may already have that property with any value. A new required property is
-//!   rejected even if it has a `default`, although Confluent's registry accepts that.
+//! - **Avro** follows the resolution rules of its specification, as Java's library does. Logical
+//!   types are ignored.
+//! - **Protobuf** compares fields by their numbers. You can add, remove and rename fields, add
+//!   messages, change enums, and change a type to one with the same encoding, such as `int32` to
+//!   `int64`. You cannot change the package, remove a message, change a field's message type,
+//!   change `required`, or change `repeated` for numbers. Nor can you move a field out of a oneof
+//!   that remains, or combine fields into a oneof if they could be set together before.
+//! - **JSON Schema** requires the reader to accept every value that the writer allows. So you can
+//!   add a property only to an object with `additionalProperties: false`, because otherwise old
+//!   records may already have that property with any value. A new required property is rejected
+//!   even if it has a `default`, although Confluent's registry accepts that.
 //!
-//! The compatibility of two JSON Schemas cannot always be decided. If the registry cannot prove it, it rejects the change as `undecidable`.
-//! That happens with a new or changed `pattern`, `format`, `contains` or `if`, with `unevaluatedProperties`, and with branches of a `oneOf`
-//! that may overlap. If you know that the change is safe, set the subject's level to `NONE` while you register it.
+//! The compatibility of two JSON Schemas cannot always be decided. If the registry cannot prove it,
+//! it rejects the change as `undecidable`. That happens with a new or changed `pattern`, `format`,
+//! `contains` or `if`, with `unevaluatedProperties`, and with branches of a `oneOf` that may
+//! overlap. If you know that the change is safe, set the subject's level to `NONE` while you
+//! register it.
 //!
 //! # How it works
 //!
-//! A request goes through `http` (connections and limits) and `store` (the topic `_schemas`). The function `api::respond` then makes the
-//! response from the `state`, without I/O. If it returns records too, the store writes them before the response is sent.
+//! A request goes through `http` (connections and limits) and `store` (the topic `_schemas`). The
+//! function `api::respond` then makes the response from the `state`, without I/O. If it returns
+//! records too, the store writes them before the response is sent.
 
 mod api;
 mod compatibility;
@@ -45,7 +52,9 @@ mod store;
 
 use std::time::Duration;
 
-use milena_broker::internal::{ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask};
+use milena_broker::internal::{
+    ServiceListener, ServiceLogs, ServiceSpec, ServiceStart, ServiceTask,
+};
 use milena_broker::{ClusterError, EmbeddedCluster, EmbeddedClusterBuilder, FaultGuard};
 
 use self::store::Store;
@@ -54,9 +63,11 @@ const NAME: &str = "schema registry";
 
 /// Adds a schema registry to an [`EmbeddedCluster`].
 pub trait ClusterBuilderExt: Sized {
-    /// Starts a schema registry with the brokers, at their address and a port that the system chooses.
+    /// Starts a schema registry with the brokers, at their address and a port that the system
+    /// chooses.
     ///
-    /// It keeps its schemas in the topic `_schemas`. It has no TLS and no login, even in a secured cluster.
+    /// It keeps its schemas in the topic `_schemas`. It has no TLS and no login, even in a secured
+    /// cluster.
     #[must_use]
     fn schema_registry(self) -> Self {
         self.schema_registry_at(0)
@@ -73,12 +84,14 @@ impl ClusterBuilderExt for EmbeddedClusterBuilder {
     }
 }
 
-/// The schema registry of an [`EmbeddedCluster`], and its faults. [`EmbeddedCluster::heal_all`] ends these too.
+/// The schema registry of an [`EmbeddedCluster`], and its faults. [`EmbeddedCluster::heal_all`]
+/// ends these too.
 pub trait ClusterExt {
     /// Returns the value for `schema.registry.url`; `None` if the cluster has no registry.
     fn schema_registry_url(&self) -> Option<String>;
 
-    /// Makes the registry unreachable, like [`EmbeddedCluster::black_hole`]: requests and new connections hang.
+    /// Makes the registry unreachable, like [`EmbeddedCluster::black_hole`]: requests and new
+    /// connections hang.
     ///
     /// # Errors
     /// [`ClusterError::Cluster`] if the cluster has no registry.

@@ -1,6 +1,7 @@
 //! Prints a Protobuf descriptor as the text of a `.proto` file.
 //!
-//! The text has no comments, and all type names are absolute. So a file gives the same text, whether it came as text or as a descriptor.
+//! The text has no comments, and all type names are absolute. So a file gives the same text,
+//! whether it came as text or as a descriptor.
 
 use std::collections::{HashSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -23,7 +24,10 @@ pub(super) fn print(file: &FileDescriptor) -> String {
     printer.end_section();
     let proto = file.file_descriptor_proto();
     for (index, name) in (0..).zip(&proto.dependency) {
-        let kind = match (proto.public_dependency.contains(&index), proto.weak_dependency.contains(&index)) {
+        let kind = match (
+            proto.public_dependency.contains(&index),
+            proto.weak_dependency.contains(&index),
+        ) {
             (true, _) => "public ",
             (_, true) => "weak ",
             _ => "",
@@ -70,8 +74,8 @@ impl From<ExtensionDescriptor> for AnyField {
     }
 }
 
-/// The messages of a file or a message that are not printed yet. Their order must stay, even among those that maps and groups define:
-/// records name their message by its index.
+/// The messages of a file or a message that are not printed yet. Their order must stay, even among
+/// those that maps and groups define: records name their message by its index.
 struct Scope {
     messages: VecDeque<MessageDescriptor>,
     of_fields: HashSet<String>,
@@ -82,7 +86,8 @@ impl Scope {
         messages: impl Iterator<Item = MessageDescriptor>,
         fields: impl Iterator<Item = AnyField>,
     ) -> Self {
-        let of_fields = fields.filter_map(|field| Some(field.own_message()?.name().to_owned())).collect();
+        let of_fields =
+            fields.filter_map(|field| Some(field.own_message()?.name().to_owned())).collect();
         Self { messages: messages.collect(), of_fields }
     }
 }
@@ -124,9 +129,12 @@ impl Printer {
         if field.is_some() && last.is_none_or(|last| !scope.messages.contains(last)) {
             return;
         }
-        while let Some(message) = scope.messages.pop_front().filter(|message| Some(message) != last) {
+        while let Some(message) = scope.messages.pop_front().filter(|message| Some(message) != last)
+        {
             if !scope.of_fields.contains(message.name()) {
-                self.block(&format!("message {}", message.name()), |printer| printer.body(&message));
+                self.block(&format!("message {}", message.name()), |printer| {
+                    printer.body(&message)
+                });
             }
         }
     }
@@ -151,14 +159,17 @@ impl Printer {
 
     fn body(&mut self, message: &MessageDescriptor) {
         self.options(&message.options());
-        let inclusive = |range: std::ops::Range<u32>| i64::from(range.start)..=i64::from(range.end) - 1;
+        let inclusive =
+            |range: std::ops::Range<u32>| i64::from(range.start)..=i64::from(range.end) - 1;
         self.reserved(message.reserved_ranges().map(inclusive), message.reserved_names());
         for range in message.extension_ranges() {
             self.line(&format!("extensions {};", range_text(&inclusive(range))));
         }
         let extensions = message.child_extensions().map(AnyField::from);
-        let mut scope =
-            Scope::new(message.child_messages(), message.fields().map(AnyField::from).chain(extensions));
+        let mut scope = Scope::new(
+            message.child_messages(),
+            message.fields().map(AnyField::from).chain(extensions),
+        );
         let declared = message.descriptor_proto().field.iter();
         for field in declared.filter_map(|field| message.get_field_by_name(field.name())) {
             match field.containing_oneof().filter(|oneof| !oneof.is_synthetic()) {
@@ -169,7 +180,9 @@ impl Printer {
                 }
                 Some(oneof) if oneof.fields().next() == Some(field) => {
                     let members: Vec<_> = oneof.fields().map(AnyField::from).collect();
-                    members.iter().for_each(|member| self.messages_before(&mut scope, Some(member)));
+                    members
+                        .iter()
+                        .for_each(|member| self.messages_before(&mut scope, Some(member)));
                     self.block(&format!("oneof {}", oneof.name()), |printer| {
                         printer.options(&oneof.options());
                         members.iter().for_each(|member| printer.field(member));
@@ -197,7 +210,8 @@ impl Printer {
             Kind::Bytes => format!(r#"default = "{value}""#),
             _ => format!("default = {value}"),
         });
-        let json_name = proto.json_name.as_ref().filter(|name| **name != default_json_name(proto.name()));
+        let json_name =
+            proto.json_name.as_ref().filter(|name| **name != default_json_name(proto.name()));
         let json_name = json_name.filter(|_| proto.extendee.is_none());
         let json_name = json_name.map(|name| format!("json_name = {}", quote(name)));
         let options = in_brackets(default.into_iter().chain(json_name).chain(assignments(options)));
@@ -268,9 +282,11 @@ pub(super) fn type_name(kind: &Kind) -> String {
 
 /// Returns `name = value` for each option, sorted by name. A list gives one for each of its items.
 fn assignments(options: &DynamicMessage) -> Vec<String> {
-    let standard = options.fields().map(|(field, value)| (field.name().to_owned(), field.kind(), value));
-    let custom =
-        options.extensions().map(|(field, value)| (format!("(.{})", field.full_name()), field.kind(), value));
+    let standard =
+        options.fields().map(|(field, value)| (field.name().to_owned(), field.kind(), value));
+    let custom = options
+        .extensions()
+        .map(|(field, value)| (format!("(.{})", field.full_name()), field.kind(), value));
     let mut all: Vec<_> =
         standard.chain(custom).filter(|(name, ..)| name != "uninterpreted_option").collect();
     all.sort_by(|a, b| a.0.cmp(&b.0));
@@ -283,30 +299,40 @@ fn assignments(options: &DynamicMessage) -> Vec<String> {
     assignments
 }
 
-/// Returns a value in Protobuf's text format. The entries of maps are sorted, so that the text is always the same.
+/// Returns a value in Protobuf's text format. The entries of maps are sorted, so that the text is
+/// always the same.
 fn constant(value: &Value, kind: &Kind) -> String {
     match (value, kind) {
-        (Value::EnumNumber(number), Kind::Enum(descriptor)) => {
-            descriptor.get_value(*number).map_or_else(|| number.to_string(), |value| value.name().to_owned())
-        }
+        (Value::EnumNumber(number), Kind::Enum(descriptor)) => descriptor
+            .get_value(*number)
+            .map_or_else(|| number.to_string(), |value| value.name().to_owned()),
         (Value::Message(message), _) => {
-            let fields =
-                message.fields().map(|(field, value)| (field.name().to_owned(), field.kind(), value));
+            let fields = message
+                .fields()
+                .map(|(field, value)| (field.name().to_owned(), field.kind(), value));
             let extensions = message.extensions();
-            let extensions =
-                extensions.map(|(field, value)| (format!("[{}]", field.full_name()), field.kind(), value));
+            let extensions = extensions
+                .map(|(field, value)| (format!("[{}]", field.full_name()), field.kind(), value));
             let fields = fields.chain(extensions);
-            let fields: Vec<_> =
-                fields.map(|(name, kind, value)| format!("{name}: {}", constant(value, &kind))).collect();
+            let fields: Vec<_> = fields
+                .map(|(name, kind, value)| format!("{name}: {}", constant(value, &kind)))
+                .collect();
             format!("{{ {} }}", fields.join(", "))
         }
         (Value::List(items), _) => {
-            format!("[{}]", items.iter().map(|item| constant(item, kind)).collect::<Vec<_>>().join(", "))
+            format!(
+                "[{}]",
+                items.iter().map(|item| constant(item, kind)).collect::<Vec<_>>().join(", ")
+            )
         }
         (Value::Map(map), Kind::Message(entry)) => {
             let kind = entry.map_entry_value_field().kind();
             let entry = |(key, value): (&prost_reflect::MapKey, _)| {
-                format!("{{ key: {}, value: {} }}", Value::from(key.clone()), constant(value, &kind))
+                format!(
+                    "{{ key: {}, value: {} }}",
+                    Value::from(key.clone()),
+                    constant(value, &kind)
+                )
             };
             let mut entries: Vec<_> = map.iter().map(entry).collect();
             entries.sort();

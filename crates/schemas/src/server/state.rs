@@ -19,7 +19,8 @@ pub(super) const MAX_STATE_BYTES: usize = 32 << 20;
 /// The memory for a record beside its bytes, roughly.
 const RECORD_OVERHEAD: usize = 300;
 
-/// The key of a record. The order of its fields is Confluent's, because compaction compares the bytes.
+/// The key of a record. The order of its fields is Confluent's, because compaction compares the
+/// bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "keytype", rename_all = "SCREAMING_SNAKE_CASE")]
 pub(super) enum Key {
@@ -42,7 +43,8 @@ pub(super) enum Key {
     ClearSubject {
         subject: Option<String>,
     },
-    /// A record that changes no schema. If it has a subject, its value stores the highest schema id. Other registries ignore it.
+    /// A record that changes no schema. If it has a subject, its value stores the highest schema
+    /// id. Other registries ignore it.
     Noop {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         subject: Option<String>,
@@ -57,8 +59,10 @@ impl Key {
             key: &'a Key,
             magic: u8,
         }
-        let key =
-            serde_json::to_vec(&WithMagic { key: self, magic: matches!(self, Self::Schema { .. }).into() });
+        let key = serde_json::to_vec(&WithMagic {
+            key: self,
+            magic: matches!(self, Self::Schema { .. }).into(),
+        });
         let value = value.map(|value| value.to_string().into());
         NewRecord { key: key.ok().map(Into::into), value, ..NewRecord::default() }
     }
@@ -104,8 +108,8 @@ impl State {
         *self = Self { last_id: self.last_id, ..Self::default() };
     }
 
-    /// Returns a record that preserves the highest schema id. A permanent delete writes it, because compaction may then remove the version
-    /// with that id.
+    /// Returns a record that preserves the highest schema id. A permanent delete writes it, because
+    /// compaction may then remove the version with that id.
     pub(super) fn last_id_record(&self) -> NewRecord {
         Key::Noop { subject: Some("milena.last.id".to_owned()) }.record(Some(self.last_id.into()))
     }
@@ -118,8 +122,8 @@ impl State {
     ) -> Result<(), Box<dyn std::error::Error>> {
         let size = key.len() + value.map_or(0, <[u8]>::len) + RECORD_OVERHEAD;
         let key = serde_json::from_slice(key)?;
-        // Our own writes stop at `MAX_STATE_BYTES`, but another program can write any amount to the topic. This second limit protects the
-        // memory.
+        // Our own writes stop at `MAX_STATE_BYTES`, but another program can write any amount to the
+        // topic. This second limit protects the memory.
         if value.is_some() && self.bytes + size > 2 * MAX_STATE_BYTES {
             return Err("the registry is full".into());
         }
@@ -138,16 +142,20 @@ impl State {
                 self.settings.insert(key.clone(), values);
             }
             (Key::DeleteSubject { subject }, Some(value)) => {
-                let last =
-                    serde_json::from_slice::<Value>(value)?["version"].as_i64().ok_or("it has no version")?;
-                for entry in self.subjects.get_mut(subject).into_iter().flat_map(BTreeMap::values_mut) {
+                let last = serde_json::from_slice::<Value>(value)?["version"]
+                    .as_i64()
+                    .ok_or("it has no version")?;
+                for entry in
+                    self.subjects.get_mut(subject).into_iter().flat_map(BTreeMap::values_mut)
+                {
                     entry.deleted |= i64::from(entry.version) <= last;
                 }
                 return Ok(());
             }
             (Key::ClearSubject { subject }, Some(_)) => {
-                let is_meant =
-                    |entry: &&Entry| subject.as_ref().is_none_or(|subject| *subject == entry.subject);
+                let is_meant = |entry: &&Entry| {
+                    subject.as_ref().is_none_or(|subject| *subject == entry.subject)
+                };
                 let keys: Vec<_> = self
                     .entries(true)
                     .filter(is_meant)
@@ -185,7 +193,10 @@ impl State {
 
     /// All versions, sorted by subject and number.
     pub(super) fn entries(&self, with_deleted: bool) -> impl Iterator<Item = &Entry> {
-        self.subjects.values().flat_map(BTreeMap::values).filter(move |entry| with_deleted || !entry.deleted)
+        self.subjects
+            .values()
+            .flat_map(BTreeMap::values)
+            .filter(move |entry| with_deleted || !entry.deleted)
     }
 
     /// The versions of a subject, the oldest first.
@@ -216,12 +227,15 @@ impl State {
                 "its references have more than {SCHEMA_BYTES_MAX} bytes"
             )));
         }
-        let texts: Vec<_> =
-            found.iter().map(|(name, entry)| ((*name).to_owned(), entry.content.schema.clone())).collect();
+        let texts: Vec<_> = found
+            .iter()
+            .map(|(name, entry)| ((*name).to_owned(), entry.content.schema.clone()))
+            .collect();
         Ok(ParsedSchema::parse_registered(content.format(), &content.schema, &texts)?)
     }
 
-    /// Adds each schema after those that it needs. Of several references with one name, the first one wins.
+    /// Adds each schema after those that it needs. Of several references with one name, the first
+    /// one wins.
     fn collect_references<'a>(
         &'a self,
         references: &'a [Reference],
@@ -244,12 +258,12 @@ impl State {
         Ok(())
     }
 
-    /// Returns the fingerprint of a version. It is computed on first use, because a Protobuf schema must be parsed together with the
-    /// schemas that it imports.
+    /// Returns the fingerprint of a version. It is computed on first use, because a Protobuf schema
+    /// must be parsed together with the schemas that it imports.
     pub(super) fn fingerprint<'a>(&self, entry: &'a Entry) -> &'a str {
         entry.fingerprint.get_or_init(|| {
-            let parsed =
-                (entry.content.format() == Format::Protobuf).then(|| self.parse(&entry.content).ok());
+            let parsed = (entry.content.format() == Format::Protobuf)
+                .then(|| self.parse(&entry.content).ok());
             entry.content.fingerprint(parsed.flatten().as_ref().and_then(printed).as_deref())
         })
     }
@@ -271,7 +285,11 @@ pub(super) fn unknown_reference(subject: &str, version: i32) -> ApiError {
 }
 
 /// Returns the record of a [`Key::Config`] or [`Key::Mode`].
-pub(super) fn settings_record(key: &Key, subject: Option<&str>, mut values: Map<String, Value>) -> NewRecord {
+pub(super) fn settings_record(
+    key: &Key,
+    subject: Option<&str>,
+    mut values: Map<String, Value>,
+) -> NewRecord {
     values.extend(subject.map(|subject| ("subject".to_owned(), json!(subject))));
     key.record(Some(values.into()))
 }

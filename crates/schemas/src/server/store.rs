@@ -14,7 +14,8 @@ use super::error::{ApiError, ApiResult};
 use super::state::{Key, MAX_STATE_BYTES, State};
 
 const TOPIC: &str = "_schemas";
-const TOPIC_SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("max.message.bytes", "16777216")];
+const TOPIC_SETTINGS: [(&str, &str); 2] =
+    [("cleanup.policy", "compact"), ("max.message.bytes", "16777216")];
 /// Long enough for the election of a new leader, and shorter than the timeouts of clients.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The number of requests that parse and compare schemas at the same time.
@@ -23,7 +24,8 @@ const MAX_BUSY_THREADS: usize = 4;
 pub(super) struct Store {
     logs: ServiceLogs,
     view: Arc<RwLock<View>>,
-    /// Locked during a change. True if an earlier write may still appear in the topic, because it failed or was cancelled.
+    /// Locked during a change. True if an earlier write may still appear in the topic, because it
+    /// failed or was cancelled.
     has_open_write: Mutex<bool>,
     threads: Arc<Semaphore>,
 }
@@ -54,8 +56,8 @@ impl Store {
         }
         timeout(WRITE_TIMEOUT, self.change(&request, planned)).await.unwrap_or_else(|_| {
             let reason = format!(
-                "timed out after {WRITE_TIMEOUT:?} waiting for a leader of {TOPIC} with enough in-sync replicas: the \
-                 change may still take effect"
+                "timed out after {WRITE_TIMEOUT:?} waiting for a leader of {TOPIC} with enough \
+                 in-sync replicas: the change may still take effect"
             );
             Err(ApiError::new(50002, reason))
         })
@@ -65,14 +67,15 @@ impl Store {
         let mut has_open_write = self.has_open_write.lock().await;
         self.logs.ensure_topic(TOPIC, &TOPIC_SETTINGS).await.map_err(store_error)?;
         if *has_open_write {
-            // Once this no-op is written, an earlier write with an unknown outcome has either appeared or never will. Without that, two
-            // schemas could get the same id.
+            // Once this no-op is written, an earlier write with an unknown outcome has either
+            // appeared or never will. Without that, two schemas could get the same id.
             self.write(&[Key::Noop { subject: None }.record(None)]).await.map_err(store_error)?;
             *has_open_write = false;
         }
         self.catch_up().await.map_err(store_error)?;
         let is_current = self.view.read().await.position == planned.1;
-        let (Outcome { body, records }, _) = if is_current { planned } else { self.plan(request).await? };
+        let (Outcome { body, records }, _) =
+            if is_current { planned } else { self.plan(request).await? };
         if !records.is_empty() {
             *has_open_write = true;
             self.write(&records).await.map_err(store_error)?;
@@ -97,8 +100,10 @@ impl Store {
             let outcome = api::respond(&view.state, &request)?;
             let adds = request.method != "DELETE" && !outcome.records.is_empty();
             if adds && view.state.bytes > MAX_STATE_BYTES {
-                let reason =
-                    format!("the registry has {} MiB: delete subjects permanently", MAX_STATE_BYTES >> 20);
+                let reason = format!(
+                    "the registry has {} MiB: delete subjects permanently",
+                    MAX_STATE_BYTES >> 20
+                );
                 return Err(ApiError::new(507, reason));
             }
             Ok((outcome, view.position.clone()))
@@ -112,10 +117,12 @@ impl Store {
         self.catch_up().await
     }
 
-    /// Applies the new records of the topic, including those of other writers. Waits for a leader, without holding the lock.
+    /// Applies the new records of the topic, including those of other writers. Waits for a leader,
+    /// without holding the lock.
     async fn catch_up(&self) -> Result<(), ClusterError> {
         loop {
-            // The position is read before the end offset, so that the end cannot appear to be behind it.
+            // The position is read before the end offset, so that the end cannot appear to be
+            // behind it.
             let known = self.view.read().await.position.clone();
             let (id, end) = self.logs.end(TOPIC).await?;
             let from = match &known {
@@ -133,8 +140,9 @@ impl Store {
                 view.state.clear();
             }
             for record in records.iter().filter(|record| record.offset < end) {
-                if let Err(error) =
-                    view.state.apply(record.key.as_deref().unwrap_or_default(), record.value.as_deref())
+                if let Err(error) = view
+                    .state
+                    .apply(record.key.as_deref().unwrap_or_default(), record.value.as_deref())
                 {
                     tracing::warn!(%error, offset = record.offset, "the schema registry skips a record of {TOPIC}");
                 }

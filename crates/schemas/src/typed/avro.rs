@@ -25,7 +25,12 @@ struct AvroWriter {
 impl WriteState for AvroWriter {
     const FORMAT: Format = Format::Avro;
 
-    fn prepare(own: &ParsedSchema, used: &ParsedSchema, _: Option<&str>, _: &SchemaRegistry) -> Result<Self> {
+    fn prepare(
+        own: &ParsedSchema,
+        used: &ParsedSchema,
+        _: Option<&str>,
+        _: &SchemaRegistry,
+    ) -> Result<Self> {
         let schema = own.expect_avro()?;
         let latest = (!schema.is_same(used.expect_avro()?)).then(|| used.clone());
         Ok(Self { own: own.clone(), variants: WrittenVariants::new(schema), latest })
@@ -34,7 +39,8 @@ impl WriteState for AvroWriter {
 
 /// Writes serde types as Avro, with the id of their schema. Cheap to clone.
 ///
-/// Fields, symbols and the named branches of a union are matched by name, and other branches by type. The order never matters.
+/// Fields, symbols and the named branches of a union are matched by name, and other branches by
+/// type. The order never matters.
 #[derive(Clone, Debug)]
 pub struct AvroSerializer(Writers<AvroWriter>);
 
@@ -76,15 +82,18 @@ impl ReadState for AvroReader {
 
     fn prepare(writer: &ParsedSchema, reader: &Self::Target) -> Result<Self> {
         let own = writer.expect_avro()?;
-        let reader = reader.clone().filter(|reader| !reader.avro().is_some_and(|reader| reader.is_same(own)));
+        let reader = reader
+            .clone()
+            .filter(|reader| !reader.avro().is_some_and(|reader| reader.is_same(own)));
         Ok(Self { writer: writer.clone(), reader })
     }
 }
 
 /// Reads Avro into serde types, with the schema that each record names. Cheap to clone.
 ///
-/// Fields are matched by their names. Those that the Rust type lacks are skipped, and those that the record lacks need an `Option` or
-/// `#[serde(default)]`. For Avro's own rules, set a [reader's schema](Self::reader_schema).
+/// Fields are matched by their names. Those that the Rust type lacks are skipped, and those that
+/// the record lacks need an `Option` or `#[serde(default)]`. For Avro's own rules, set a [reader's
+/// schema](Self::reader_schema).
 #[derive(Clone, Debug)]
 pub struct AvroDeserializer {
     readers: Readers<AvroReader>,

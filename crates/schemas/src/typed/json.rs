@@ -83,7 +83,8 @@ impl<T: Serialize + Sync + ?Sized> Serializer<T> for JsonSerializer {
 
 /// Reads JSON with a schema id into serde types. Cheap to clone.
 ///
-/// With `json.fail.invalid.schema=true`, it also validates each record with the schema that the record names.
+/// With `json.fail.invalid.schema=true`, it also validates each record with the schema that the
+/// record names.
 #[derive(Clone, Debug)]
 pub struct JsonDeserializer {
     readers: Readers<Validator>,
@@ -92,7 +93,9 @@ pub struct JsonDeserializer {
 impl JsonDeserializer {
     /// Creates a deserializer.
     pub fn new(registry: &SchemaRegistry) -> Self {
-        Self { readers: Readers::new(registry, registry.settings().validates_json.unwrap_or(false)) }
+        Self {
+            readers: Readers::new(registry, registry.settings().validates_json.unwrap_or(false)),
+        }
     }
 
     deserializer_methods!(DeserializeOwned);

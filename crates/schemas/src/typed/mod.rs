@@ -1,6 +1,8 @@
-//! Serializers and deserializers for Rust types. Confluent: `KafkaAvroSerializer`, `KafkaAvroDeserializer` and the like.
+//! Serializers and deserializers for Rust types. Confluent: `KafkaAvroSerializer`,
+//! `KafkaAvroDeserializer` and the like.
 //!
-//! `Writers` and `Readers` have what all formats share: the subject, the schema id, the caches, and the wait for the registry.
+//! `Writers` and `Readers` have what all formats share: the subject, the schema id, the caches, and
+//! the wait for the registry.
 
 #[cfg(feature = "avro")]
 mod avro;

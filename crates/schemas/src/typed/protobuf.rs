@@ -21,8 +21,8 @@ struct ProtobufWriter;
 impl WriteState for ProtobufWriter {
     const FORMAT: Format = Format::Protobuf;
 
-    /// Checks that the fields have the same types in both schemas. prost does not look at the schema, so with use.latest.version readers
-    /// would otherwise misread a field.
+    /// Checks that the fields have the same types in both schemas. prost does not look at the
+    /// schema, so with use.latest.version readers would otherwise misread a field.
     fn prepare(
         own: &ParsedSchema,
         used: &ParsedSchema,
@@ -31,7 +31,10 @@ impl WriteState for ProtobufWriter {
     ) -> Result<Self> {
         let find = |schema: &ParsedSchema| {
             let path = schema.codec().find_message(message)?;
-            schema.protobuf().ok_or_else(|| Error::config("the schema is not PROTOBUF"))?.message(&path)
+            schema
+                .protobuf()
+                .ok_or_else(|| Error::config("the schema is not PROTOBUF"))?
+                .message(&path)
         };
         let (mut open, mut seen) = (vec![(find(own)?, find(used)?)], HashSet::new());
         while let Some((own, used)) = open.pop() {
@@ -50,7 +53,9 @@ fn compare_fields(
     open: &mut Vec<(MessageDescriptor, MessageDescriptor)>,
 ) -> Result<()> {
     let encoding = |kind| match kind {
-        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => Kind::Int64,
+        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
+            Kind::Int64
+        }
         Kind::Sint32 => Kind::Sint64,
         Kind::String => Kind::Bytes,
         Kind::Sfixed32 => Kind::Fixed32,
@@ -66,8 +71,11 @@ fn compare_fields(
             }
             (own, used) if own == used && field.is_list() == other.is_list() => {}
             _ => {
-                return Err(Error::new(ErrorKind::Incompatible, "it has another type in the latest version")
-                    .in_field(field.full_name()));
+                return Err(Error::new(
+                    ErrorKind::Incompatible,
+                    "it has another type in the latest version",
+                )
+                .in_field(field.full_name()));
             }
         }
     }
@@ -79,8 +87,9 @@ fn compare_fields(
 pub struct ProtobufSerializer(Writers<ProtobufWriter>);
 
 impl ProtobufSerializer {
-    /// Creates a serializer for one message of a `.proto` file, such as `shop.Order`. Pass only values of the type that prost has made for
-    /// it. The first record for each topic registers the schema, or looks it up.
+    /// Creates a serializer for one message of a `.proto` file, such as `shop.Order`. Pass only
+    /// values of the type that prost has made for it. The first record for each topic registers the
+    /// schema, or looks it up.
     ///
     /// For a file with imports, get the schema from [`SchemaRegistry::register_imports`].
     ///
@@ -100,7 +109,9 @@ impl<T: Message> Serializer<T> for ProtobufSerializer {
         value: &T,
         out: &mut Serialized,
     ) -> impl Future<Output = Result<(), BoxError>> + Send {
-        self.0.serialize(topic, part, out, move |_, out| value.encode(out).map_err(Error::invalid_record))
+        self.0.serialize(topic, part, out, move |_, out| {
+            value.encode(out).map_err(Error::invalid_record)
+        })
     }
 }
 
@@ -125,7 +136,8 @@ impl ReadState for ProtobufReader {
 
 /// Reads prost's messages. Cheap to clone.
 ///
-/// Protobuf would read many other messages without an error. So it refuses a record whose message has another name.
+/// Protobuf would read many other messages without an error. So it refuses a record whose message
+/// has another name.
 #[derive(Clone, Debug)]
 pub struct ProtobufDeserializer {
     readers: Readers<ProtobufReader>,
@@ -143,8 +155,9 @@ impl ProtobufDeserializer {
     fn decode<T: Message + Default>(reader: &ProtobufReader, framed: &Framed<'_>) -> Result<T> {
         framed.with_message(|path, payload| {
             if path.iter().ne(&reader.path) {
-                let name =
-                    |path| reader.writer.codec().record_name(path).unwrap_or_else(|| format!("{path:?}"));
+                let name = |path| {
+                    reader.writer.codec().record_name(path).unwrap_or_else(|| format!("{path:?}"))
+                };
                 return Err(Error::invalid_record(format_args!(
                     "it is the message `{}`, not `{}`",
                     name(path),

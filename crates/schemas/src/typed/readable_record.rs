@@ -4,12 +4,14 @@ use std::borrow::Cow;
 
 use milena::{ConsumerRecord, ShareRecord};
 
-/// A record that a deserializer can read: one of a consumer or, with the feature `server`, one that the embedded cluster returns.
+/// A record that a deserializer can read: one of a consumer or, with the feature `server`, one that
+/// the embedded cluster returns.
 pub trait ReadableRecord: Sync {
     /// Returns the record as a consumer would get it.
     fn to_consumer_record(&self) -> Cow<'_, ConsumerRecord>;
 
-    /// Called when a deserializer has failed. A share consumer then releases the record, unless the program acknowledges it.
+    /// Called when a deserializer has failed. A share consumer then releases the record, unless the
+    /// program acknowledges it.
     fn note_unreadable(&self) {}
 }
 

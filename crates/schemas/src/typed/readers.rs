@@ -14,7 +14,8 @@ use crate::registry::{Cache, SchemaRegistry, Weighted};
 use crate::schema::Format;
 use crate::wire::{Framed, SchemaId, data_of, in_record};
 
-/// The pauses between the requests to a registry that is down. The first one lets the cached error expire.
+/// The pauses between the requests to a registry that is down. The first one lets the cached error
+/// expire.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -78,11 +79,16 @@ impl<P: ReadState> Readers<P> {
             original.note_unreadable();
             in_record(error, record, part)
         };
-        let null = || Error::new(ErrorKind::NoSchema, "it is null: check for that before you deserialize it");
-        let framed = data_of(record, part).ok_or_else(null).and_then(|data| Framed::new(record, part, data));
+        let null = || {
+            Error::new(ErrorKind::NoSchema, "it is null: check for that before you deserialize it")
+        };
+        let framed =
+            data_of(record, part).ok_or_else(null).and_then(|data| Framed::new(record, part, data));
         let framed = framed.map_err(unreadable)?;
         let fail = |error: Error| unreadable(error.context(format_args!("schema {}", framed.id)));
-        let read = |reader: &Arc<Reader<P>>| read(reader.prepared.as_ref().map_err(Error::clone)?, &framed);
+        let read = |reader: &Arc<Reader<P>>| {
+            read(reader.prepared.as_ref().map_err(Error::clone)?, &framed)
+        };
         if let Some(result) = self.cache.with(&framed.id, read) {
             return result.map_err(fail);
         }
@@ -90,8 +96,8 @@ impl<P: ReadState> Readers<P> {
         Box::pin(self.wait_for(framed.id)).await.and_then(|reader| read(&reader)).map_err(fail)
     }
 
-    /// Waits for a schema while the registry is down, for up to `max_wait`. An immediate error would lose records, because many programs
-    /// log an error and continue with the next record.
+    /// Waits for a schema while the registry is down, for up to `max_wait`. An immediate error
+    /// would lose records, because many programs log an error and continue with the next record.
     async fn wait_for(&self, id: SchemaId) -> Result<Arc<Reader<P>>> {
         let (started_at, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
@@ -110,8 +116,8 @@ impl<P: ReadState> Readers<P> {
     }
 
     fn report_wait(&self, id: SchemaId, error: &Error, started_at: Instant) {
-        let [since, now] =
-            [started_at, Instant::now()].map(|at| engines::Instant::ORIGIN + (at - self.created_at));
+        let [since, now] = [started_at, Instant::now()]
+            .map(|at| engines::Instant::ORIGIN + (at - self.created_at));
         let mut warnings = self.warnings.lock().unwrap_or_else(PoisonError::into_inner);
         warnings.note_failing(Activity::LoadSchema, id, error, since, now);
     }
@@ -164,13 +170,15 @@ macro_rules! deserializer_methods {
     ($($bound:tt)+) => {
         /// Returns the record's value.
         ///
-        /// With a known schema, the future is ready at once. Otherwise it gets the schema, and **waits while the registry is down** or
-        /// denies the request, with a warning in the log. It can be dropped at any time.
+        /// With a known schema, the future is ready at once. Otherwise it gets the schema, and
+        /// **waits while the registry is down** or denies the request, with a warning in the log.
+        /// It can be dropped at any time.
         ///
         /// # Errors
-        /// The record is at fault: it is null, has no schema id or an unknown one, is truncated, or does not fit `T`. Or its schema is
-        /// invalid, or has rules. The error is of the kind [unavailable](crate::Error::is_unavailable) only after
-        /// [`max_wait`](Self::max_wait) has passed.
+        /// The record is at fault: it is null, has no schema id or an unknown one, is truncated, or
+        /// does not fit `T`. Or its schema is invalid, or has rules. The error is of the kind
+        /// [unavailable](crate::Error::is_unavailable) only after [`max_wait`](Self::max_wait) has
+        /// passed.
         #[inline]
         pub fn value<T: $($bound)+>(&self, record: &impl $crate::typed::readable_record::ReadableRecord) -> impl Future<Output = Result<T>> + Send {
             self.readers.read(record, Part::Value, Self::decode)
@@ -185,9 +193,11 @@ macro_rules! deserializer_methods {
             self.readers.read(record, Part::Key, Self::decode)
         }
 
-        /// Fails instead of sending more requests, if the registry is still down after this time. By default there is no limit.
+        /// Fails instead of sending more requests, if the registry is still down after this time.
+        /// By default there is no limit.
         ///
-        /// The program must then not skip a record whose error [is unavailable](crate::Error::is_unavailable). A processor never does.
+        /// The program must then not skip a record whose error [is
+        /// unavailable](crate::Error::is_unavailable). A processor never does.
         #[must_use]
         pub fn max_wait(mut self, time: std::time::Duration) -> Self {
             self.readers.max_wait = time;

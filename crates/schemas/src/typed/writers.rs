@@ -55,7 +55,11 @@ pub(super) struct Writers<P> {
 
 impl<P: WriteState> Writers<P> {
     /// A schema without references is checked now, the others with their first record.
-    pub(super) fn new(registry: &SchemaRegistry, schema: Schema, message: Option<&str>) -> Result<Self> {
+    pub(super) fn new(
+        registry: &SchemaRegistry,
+        schema: Schema,
+        message: Option<&str>,
+    ) -> Result<Self> {
         if schema.format != P::FORMAT {
             return Err(Error::config(format_args!(
                 "the schema is {}, and the serializer writes {}",
@@ -68,8 +72,11 @@ impl<P: WriteState> Writers<P> {
             let own = ParsedSchema::parse_registered(schema.format, &schema.text, &[])?;
             P::prepare(&own, &own, message, registry)?;
         }
-        let source =
-            Source { registry: registry.clone(), schema: Arc::new(schema), message: message.map(Arc::from) };
+        let source = Source {
+            registry: registry.clone(),
+            schema: Arc::new(schema),
+            message: message.map(Arc::from),
+        };
         Ok(Self { source, keys: Arc::default(), values: Arc::default() })
     }
 
@@ -104,8 +111,9 @@ impl Source {
         let Self { registry, schema, message } = self;
         let (settings, own) = (registry.settings(), registry.parse(&schema).await?);
         let name = own.codec().record_name(&own.codec().find_message(message.as_deref())?);
-        let name = name
-            .ok_or_else(|| Error::config("the subject name strategy needs a schema with a name or a title"));
+        let name = name.ok_or_else(|| {
+            Error::config("the subject name strategy needs a schema with a name or a title")
+        });
         let subject = match settings.of(part).strategy {
             SubjectStrategy::Topic => format!("{topic}-{part}"),
             SubjectStrategy::Record => name?,
@@ -116,7 +124,8 @@ impl Source {
             registry.get_version(&subject, Version::Latest, "").await?
         } else if settings.auto_registers {
             own.check_names()?;
-            let Registered { id, guid, rule_set } = registry.post(&subject, "/versions", &schema).await?;
+            let Registered { id, guid, rule_set } =
+                registry.post(&subject, "/versions", &schema).await?;
             Stored { id: Some(id), guid, schema: Schema { rule_set, ..Schema::new(P::FORMAT, "") } }
         } else {
             registry.post(&subject, "", &schema).await?
@@ -124,20 +133,26 @@ impl Source {
         stored.schema.refuse_rules().map_err(in_subject)?;
         let used = match stored.schema.format {
             _ if !settings.uses_latest_version => own.clone(),
-            format if format == P::FORMAT => registry.parse(&stored.schema).await.map_err(in_subject)?,
-            format => return Err(in_subject(Error::config(format_args!("it has a schema in {format}")))),
+            format if format == P::FORMAT => {
+                registry.parse(&stored.schema).await.map_err(in_subject)?
+            }
+            format => {
+                return Err(in_subject(Error::config(format_args!("it has a schema in {format}"))));
+            }
         };
         let indexes = used.codec().find_message(message.as_deref()).map_err(in_subject)?;
         let (prefix, header) = if settings.of(part).has_id_in_header {
             let guid = stored.guid.as_deref().and_then(SchemaId::parse_guid);
             let guid = guid.ok_or_else(|| {
-                Error::config(format_args!("the registry has no GUIDs: remove `{part}.schema.id.serializer`"))
+                Error::config(format_args!(
+                    "the registry has no GUIDs: remove `{part}.schema.id.serializer`"
+                ))
             })?;
             (Vec::new(), Some(guid.to_bytes(&indexes).into()))
         } else {
-            let id = stored
-                .id
-                .ok_or_else(|| in_subject(Error::invalid_schema("the registry has not sent its id")))?;
+            let id = stored.id.ok_or_else(|| {
+                in_subject(Error::invalid_schema("the registry has not sent its id"))
+            })?;
             (SchemaId::Number(id).to_bytes(&indexes), None)
         };
         let (size, shared) = (used.size(), registry.clone());
@@ -151,7 +166,11 @@ impl Source {
 
 impl<P> Clone for Writers<P> {
     fn clone(&self) -> Self {
-        Self { source: self.source.clone(), keys: Arc::clone(&self.keys), values: Arc::clone(&self.values) }
+        Self {
+            source: self.source.clone(),
+            keys: Arc::clone(&self.keys),
+            values: Arc::clone(&self.values),
+        }
     }
 }
 

@@ -95,14 +95,18 @@ async fn schemas_06_only_the_registry_can_say_that_a_schema_is_missing() -> Test
     ] {
         // The failure comes for the schema itself, or for its reference.
         let server = ScriptedRegistry::start(move |head| {
-            let with_reference =
-                json!({"schema": "\"A\"", "references": [{"name": "A", "subject": "a", "version": 1}]});
-            if head.contains("/ids/2") { json(200, &with_reference) } else { (status, body.to_owned()) }
+            let with_reference = json!({"schema": "\"A\"", "references": [{"name": "A", "subject": "a", "version": 1}]});
+            if head.contains("/ids/2") {
+                json(200, &with_reference)
+            } else {
+                (status, body.to_owned())
+            }
         });
         let registry = SchemaRegistry::new(&server.url)?;
         for id in [1, 2] {
             let reader = AvroDeserializer::new(&registry).max_wait(Duration::ZERO);
-            let error = reader.value::<i32>(&record(&with_id(id, b"\0"))).await.expect_err("no schema");
+            let error =
+                reader.value::<i32>(&record(&with_id(id, b"\0"))).await.expect_err("no schema");
             assert_eq!(error.kind(), kind, "{error}");
             assert!(HandlerError::permanent(error).is_unavailable());
         }
@@ -126,7 +130,8 @@ async fn cluster_with(
     Ok((cluster, producer, consumer))
 }
 
-/// The registry hangs until the handler has timed out three times, and then fails once. The second record is really cut.
+/// The registry hangs until the handler has timed out three times, and then fails once. The second
+/// record is really cut.
 #[tokio::test]
 async fn schemas_06_processor_makes_no_dead_letter_in_an_outage() -> TestResult {
     let (cluster, producer, consumer) =
@@ -134,7 +139,10 @@ async fn schemas_06_processor_makes_no_dead_letter_in_an_outage() -> TestResult 
     let (release, released) = mpsc::channel();
     let mut responses = [(503, String::new())].into_iter();
     let server = ScriptedRegistry::start(move |_| {
-        responses.next().inspect(|_| released.recv().expect("the test runs")).unwrap_or_else(int_schema)
+        responses
+            .next()
+            .inspect(|_| released.recv().expect("the test runs"))
+            .unwrap_or_else(int_schema)
     });
     let reader = AvroDeserializer::new(&SchemaRegistry::new(&server.url)?);
     let (calls, seen, done) = (AtomicUsize::new(0), Mutex::new(Vec::new()), Notify::new());
@@ -142,14 +150,17 @@ async fn schemas_06_processor_makes_no_dead_letter_in_an_outage() -> TestResult 
         .process(Order::ByPartition)
         .dead_letter(&producer, "dlq")
         .handler_timeout(Duration::from_millis(10));
-    let retry =
-        Backoff::exponential(Duration::from_millis(1)).max_pause(Duration::from_millis(20)).attempts(1);
+    let retry = Backoff::exponential(Duration::from_millis(1))
+        .max_pause(Duration::from_millis(20))
+        .attempts(1);
     let run = processor.retry(retry).run_until(done.notified(), async |record| {
         if calls.fetch_add(1, Ordering::Relaxed) == 3 {
             release.send(())?;
         }
-        let number =
-            reader.value::<i32>(&record).await.map_err(|error| HandlerError::permanent(error.to_string()));
+        let number = reader
+            .value::<i32>(&record)
+            .await
+            .map_err(|error| HandlerError::permanent(error.to_string()));
         if record.offset == 2 {
             done.notify_one();
         }
@@ -167,7 +178,8 @@ async fn schemas_06_processor_makes_no_dead_letter_in_an_outage() -> TestResult 
 
 #[tokio::test]
 async fn schemas_06_loop_that_skips_errors_loses_no_record() -> TestResult {
-    let (_cluster, _, mut consumer) = cluster_with(&[with_id(1, b"\x06"), with_id(2, b"\x08")]).await?;
+    let (_cluster, _, mut consumer) =
+        cluster_with(&[with_id(1, b"\x06"), with_id(2, b"\x08")]).await?;
     let mut responses = [(401, String::new())].into_iter();
     let server = ScriptedRegistry::start(move |_| responses.next().unwrap_or_else(int_schema));
     let reader = AvroDeserializer::new(&SchemaRegistry::new(&server.url)?);
@@ -182,9 +194,12 @@ async fn schemas_06_loop_that_skips_errors_loses_no_record() -> TestResult {
 #[tokio::test]
 async fn schemas_06_failed_send_is_retriable_in_an_outage() -> TestResult {
     let server = ScriptedRegistry::start(|_| (502, String::new()));
-    let serializer =
-        AvroSerializer::new(&SchemaRegistry::new(&server.url)?, Schema::new(Format::Avro, "\"int\""))?;
-    let sent = Producer::builder("localhost:1").build()?.typed(serializer).send(Record::to("t"), &1).await;
+    let serializer = AvroSerializer::new(
+        &SchemaRegistry::new(&server.url)?,
+        Schema::new(Format::Avro, "\"int\""),
+    )?;
+    let sent =
+        Producer::builder("localhost:1").build()?.typed(serializer).send(Record::to("t"), &1).await;
     let error = sent.expect_err("no schema id");
     assert!(error.is_retriable() && HandlerError::from(error).is_unavailable());
     Ok(())
@@ -194,10 +209,17 @@ async fn schemas_06_failed_send_is_retriable_in_an_outage() -> TestResult {
 async fn schemas_07_schema_with_rules_is_refused() -> TestResult {
     let rules = json!({"domainRules": [{"name": "pii", "type": "ENCRYPT"}]});
     let server = ScriptedRegistry::start(move |_| {
-        json(200, &json!({"id": 1, "subject": "s", "version": 1, "schema": "\"int\"", "ruleSet": rules}))
+        json(
+            200,
+            &json!({"id": 1, "subject": "s", "version": 1, "schema": "\"int\"", "ruleSet": rules}),
+        )
     });
-    let (registry, reason) = (SchemaRegistry::new(&server.url)?, "rule \"pii\" of type \"ENCRYPT\"");
-    assert_error(AvroDeserializer::new(&registry).value::<i32>(&record(&with_id(1, b"\0"))).await, reason);
+    let (registry, reason) =
+        (SchemaRegistry::new(&server.url)?, "rule \"pii\" of type \"ENCRYPT\"");
+    assert_error(
+        AvroDeserializer::new(&registry).value::<i32>(&record(&with_id(1, b"\0"))).await,
+        reason,
+    );
     assert_error(JsonEncoder::for_subject(&registry, "s", Version::Latest, None).await, reason);
     let writer = AvroSerializer::new(&registry, Schema::new(Format::Avro, "\"int\""))?;
     assert_error(writer.serialize_record(Record::to("t"), Part::Value, &1).await, reason);
@@ -215,7 +237,10 @@ async fn schemas_11_endless_references_are_refused() -> TestResult {
                 &json!({"schema": "\"int\"", "references": [{"name": version.to_string(), "subject": "a", "version": version}]}),
             )
         });
-        assert_error(JsonEncoder::for_id(&SchemaRegistry::new(&server.url)?, 1, None).await, reason);
+        assert_error(
+            JsonEncoder::for_id(&SchemaRegistry::new(&server.url)?, 1, None).await,
+            reason,
+        );
     }
     Ok(())
 }
@@ -229,14 +254,18 @@ async fn schemas_10_record_without_an_id_needs_no_request() -> TestResult {
             Err(ErrorKind::NoSchema)
         );
     }
-    assert_error(reader.key::<i32>(&record(b"")).await, "key of the record at offset 7 of t-2: it is null");
+    assert_error(
+        reader.key::<i32>(&record(b"")).await,
+        "key of the record at offset 7 of t-2: it is null",
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn schemas_08_credentials_are_sent_and_never_shown() -> TestResult {
-    let issuer =
-        ScriptedRegistry::start(|_| json(200, &json!({"access_token": "issued", "expires_in": 3600})));
+    let issuer = ScriptedRegistry::start(|_| {
+        json(200, &json!({"access_token": "issued", "expires_in": 3600}))
+    });
     let server = ScriptedRegistry::start(|_| (200, "[]".to_owned()));
     let with_user = server.url.replace("//", "//me:s%33cret@") + "/base/";
     let oauth = [
@@ -248,19 +277,26 @@ async fn schemas_08_credentials_are_sent_and_never_shown() -> TestResult {
         (&[("schema.registry.url", &with_user)], "Authorization: Basic bWU6czNjcmV0\r"),
         (&[("schema.registry.url", &with_user)], "GET /base/subjects HTTP"),
         (
-            &[("basic.auth.credentials.source", "USER_INFO"), ("basic.auth.user.info", "me:s3cret")],
+            &[
+                ("basic.auth.credentials.source", "USER_INFO"),
+                ("basic.auth.user.info", "me:s3cret"),
+            ],
             "Basic bWU6czNjcmV0\r",
         ),
         (
             &[("bearer.auth.token", "s3cret"), ("ssl.protocol", "for the brokers")],
             "Authorization: Bearer s3cret\r",
         ),
-        (&[("schema.registry.bearer.auth.logical.cluster", "lsrc-1")], "Target-Sr-Cluster: lsrc-1\r"),
+        (
+            &[("schema.registry.bearer.auth.logical.cluster", "lsrc-1")],
+            "Target-Sr-Cluster: lsrc-1\r",
+        ),
         (&oauth, "Authorization: Bearer issued\r"),
     ];
     for (settings, expected) in cases {
-        let registry =
-            SchemaRegistry::from_settings([&[("schema.registry.url", &*server.url)], settings].concat())?;
+        let registry = SchemaRegistry::from_settings(
+            [&[("schema.registry.url", &*server.url)], settings].concat(),
+        )?;
         tokio::try_join!(registry.subjects(), registry.subjects())?;
         let head = server.requests().pop().ok_or("no request")?;
         assert!(head.contains(expected), "{head}");
@@ -280,10 +316,13 @@ async fn schemas_08_tls_checks_the_certificate() -> TestResult {
     let config = rustls::ServerConfig::builder_with_provider(provider()?)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth();
-    let config =
-        config.with_cert_resolver(Arc::new(SingleCertAndKey::from(ssl.identity()?.ok_or("no key")?)));
-    let server = ScriptedRegistry::with_tls(Some(Arc::new(config)), |_| (200, "[\"s\"]".to_owned()));
-    for (trusted, expected) in [(&authority, Ok(vec!["s".to_owned()])), (&other, Err(ErrorKind::Denied))] {
+    let config = config
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(ssl.identity()?.ok_or("no key")?)));
+    let server =
+        ScriptedRegistry::with_tls(Some(Arc::new(config)), |_| (200, "[\"s\"]".to_owned()));
+    for (trusted, expected) in
+        [(&authority, Ok(vec!["s".to_owned()])), (&other, Err(ErrorKind::Denied))]
+    {
         let settings = [
             ("schema.registry.url", &*server.url),
             ("schema.registry.ssl.truststore.certificates", trusted.certificate()),
@@ -298,7 +337,8 @@ async fn schemas_08_tls_checks_the_certificate() -> TestResult {
 
 #[tokio::test]
 async fn schemas_17_next_url_replaces_one_that_is_down() -> TestResult {
-    let [down, up] = [503, 200].map(|status| ScriptedRegistry::start(move |_| (status, "[]".to_owned())));
+    let [down, up] =
+        [503, 200].map(|status| ScriptedRegistry::start(move |_| (status, "[]".to_owned())));
     let registry = SchemaRegistry::new(&format!("{}, {}", down.url, up.url))?;
     registry.subjects().await?;
     registry.subjects().await?;
@@ -345,7 +385,8 @@ fn wrong_setting_is_named() {
     }
 }
 
-/// Some registries refuse comments, and others would pass them on to clients that cannot parse them.
+/// Some registries refuse comments, and others would pass them on to clients that cannot parse
+/// them.
 #[tokio::test]
 async fn schemas_18_avro_is_sent_without_its_comments() -> TestResult {
     let server = ScriptedRegistry::start(|_| int_schema());
@@ -353,7 +394,9 @@ async fn schemas_18_avro_is_sent_without_its_comments() -> TestResult {
     let schema = Schema::new(Format::Avro, "/* A licence. */ \"int\" // A comment.");
     registry.register("s", &schema).await?;
     registry.look_up("s", &schema).await?;
-    AvroSerializer::new(&registry, schema)?.serialize_record(Record::to("t"), Part::Value, &3).await?;
+    AvroSerializer::new(&registry, schema)?
+        .serialize_record(Record::to("t"), Part::Value, &3)
+        .await?;
     assert_eq!(server.requests().len(), 3);
     for request in server.requests() {
         let body: serde_json::Value = request.split_once("\r\n\r\n").ok_or("no body")?.1.parse()?;

@@ -31,7 +31,11 @@ async fn schemas_09_avro_is_plain_json_in_both_directions() -> TestResult {
         (json!("bytes"), "\"/wA=\"", b"\xff\0"),
         (json!(["null", "bytes", "string"]), "\"abcd\"", b"\x04\x08abcd"),
         (json!(["float", "int", "long"]), "4294967296", b"\x04\x80\x80\x80\x80\x20"),
-        (json!({"type": "array", "items": ["null", "boolean"]}), "[null,true]", b"\x04\0\x02\x01\0"),
+        (
+            json!({"type": "array", "items": ["null", "boolean"]}),
+            "[null,true]",
+            b"\x04\0\x02\x01\0",
+        ),
         (json!({"type": "map", "values": "int"}), r#"{"a":1}"#, b"\x02\x02a\x02\0"),
         (json!({"type": "enum", "name": "E", "symbols": ["A", "B"]}), "\"B\"", b"\x02"),
         (logical("int", "date"), "\"1969-12-31\"", b"\x01"),
@@ -49,7 +53,10 @@ async fn schemas_09_avro_is_plain_json_in_both_directions() -> TestResult {
         (fixed(16, "uuid"), "\"11111111-1111-1111-1111-111111111111\"", &[0x11; 16]),
         (fixed(12, "duration"), "\"P1M2DT0.003S\"", b"\x01\0\0\0\x02\0\0\0\x03\0\0\0"),
         (
-            avro_record("L", &json!([{"name": "z", "type": "int"}, {"name": "a", "type": ["null", "L"]}])),
+            avro_record(
+                "L",
+                &json!([{"name": "z", "type": "int"}, {"name": "a", "type": ["null", "L"]}]),
+            ),
             r#"{"z":1,"a":{"z":2,"a":null}}"#,
             b"\x02\x02\x04\0",
         ),
@@ -86,11 +93,12 @@ async fn schemas_09_union_of_records_keeps_its_branch() -> TestResult {
 #[tokio::test]
 async fn schemas_09_earthquakes_keep_their_values_in_all_formats() -> TestResult {
     let data = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/data"));
-    let line =
-        r#"{"id":"a","net":"b","time":TIME,"mag":0.31,"place":"","lon":-122.197,"lat":46.2,"depth_km":0.0}"#;
-    for (file, time, indexes) in
-        [("avsc", "\"1970-01-01T00:00:01Z\"", &[][..]), ("proto", "1000", &[0]), ("schema.json", "1000", &[])]
-    {
+    let line = r#"{"id":"a","net":"b","time":TIME,"mag":0.31,"place":"","lon":-122.197,"lat":46.2,"depth_km":0.0}"#;
+    for (file, time, indexes) in [
+        ("avsc", "\"1970-01-01T00:00:01Z\"", &[][..]),
+        ("proto", "1000", &[0]),
+        ("schema.json", "1000", &[]),
+    ] {
         let schema = ParsedSchema::from_file(&data.join(format!("earthquake.{file}")))?;
         let payload = encode(&schema, &line.replace("TIME", "1000"))?;
         for bytes in [with_id(5, &[indexes, &payload].concat()), payload] {
@@ -122,7 +130,10 @@ fn schemas_10_json_that_does_not_fit_names_its_field() -> TestResult {
     let item = avro_record("I", &json!([{"name": "price", "type": logical("bytes", "decimal")}]));
     let avro = parse(
         Format::Avro,
-        avro_record("O", &json!([{"name": "items", "type": ["null", {"type": "array", "items": item}]}])),
+        avro_record(
+            "O",
+            &json!([{"name": "items", "type": ["null", {"type": "array", "items": item}]}]),
+        ),
     )?;
     let protobuf = parse(
         Format::Protobuf,
@@ -139,9 +150,14 @@ fn schemas_10_json_that_does_not_fit_names_its_field() -> TestResult {
         );
         assert_error(encode(schema, r#"{"items":"#), "invalid JSON");
     }
-    assert_error(encode(&avro, r#"{"items":null,"itmes":1}"#), "field `itmes`: the schema has no such field");
+    assert_error(
+        encode(&avro, r#"{"items":null,"itmes":1}"#),
+        "field `itmes`: the schema has no such field",
+    );
     assert_error(encode(&avro, "{}"), "field `items`: it is missing");
-    for (base, name) in [("int", "date"), ("int", "time-millis"), ("long", "local-timestamp-millis")] {
+    for (base, name) in
+        [("int", "date"), ("int", "time-millis"), ("long", "local-timestamp-millis")]
+    {
         let schema = parse(Format::Avro, logical(base, name))?;
         assert_error(encode(&schema, r#""2024-01-31T23:59:00-08:00""#), "expected a text like");
     }
@@ -173,14 +189,21 @@ fn schemas_03_reader_schema_has_avros_rules() -> TestResult {
         {"name": "suit", "type": suit(&["B", "A"])},
         {"name": "new", "aliases": ["old"], "type": {"type": "array", "items": ["null", "double"]}},
     ]);
-    assert_eq!(read(fields)?, json!({"text": "t", "added": {"x": 4}, "suit": "A", "new": [3.0, null]}));
+    assert_eq!(
+        read(fields)?,
+        json!({"text": "t", "added": {"x": 4}, "suit": "A", "new": [3.0, null]})
+    );
     assert_error(read(json!([{"name": "x", "type": "int"}])), "field `x`: the writer lacks it");
-    assert_error(read(json!([{"name": "text", "type": "int"}])), "field `text`: the writer has string");
-    let [millis, micros] =
-        ["timestamp-millis", "timestamp-micros"].map(|name| parse(Format::Avro, logical("long", name)));
+    assert_error(
+        read(json!([{"name": "text", "type": "int"}])),
+        "field `text`: the writer has string",
+    );
+    let [millis, micros] = ["timestamp-millis", "timestamp-micros"]
+        .map(|name| parse(Format::Avro, logical("long", name)));
     assert_error(millis?.read_avro::<i64>(b"\x02", Some(&micros?)), "cannot read");
-    let event =
-        |name: &str, field: &str| avro_record(name, &json!([{"name": field, "type": "int", "default": 0}]));
+    let event = |name: &str, field: &str| {
+        avro_record(name, &json!([{"name": field, "type": "int", "default": 0}]))
+    };
     let (first, second) = (event("a.Event", "x"), event("b.Event", "y"));
     let (one, both) = (parse(Format::Avro, &second)?, parse(Format::Avro, json!([first, second]))?);
     assert_eq!(one.read_avro::<Value>(b"\x02", Some(&both))?, json!({"y": 1}));
@@ -225,7 +248,8 @@ fn schemas_03_rust_type_may_differ_from_the_writer() -> TestResult {
     let writer = parse(Format::Avro, avro_record("Theirs", &fields))?;
     let json = r#"{"payments":[5,null,{"last":"42"}],"skipped":"A","tags":{"k":"AQ=="},"count":1}"#;
     let payments = vec![Some(Payment::Long(5)), None, Some(Payment::Card { last: "42".into() })];
-    let expected = Mine { count: 1, payments, tags: Some([("k".into(), vec![1])].into()), added: None };
+    let expected =
+        Mine { count: 1, payments, tags: Some([("k".into(), vec![1])].into()), added: None };
     assert_eq!(writer.read_avro::<Mine>(&encode(&writer, json)?, None)?, expected);
     assert_error(
         writer.read_avro::<Mine>(&encode(&writer, &json.replace(":1}", ":-1}"))?, None),

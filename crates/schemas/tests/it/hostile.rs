@@ -1,4 +1,5 @@
-//! Schemas and data that could use up the stack, the memory or the time. The tests run on threads with 2 MiB of stack.
+//! Schemas and data that could use up the stack, the memory or the time. The tests run on threads
+//! with 2 MiB of stack.
 
 use milena_schemas::{Format, ParsedSchema};
 use serde_json::{Map, Value, json};
@@ -35,7 +36,11 @@ fn length_delimited(tag: u8, bytes: &[u8]) -> Vec<u8> {
 fn schemas_11_huge_deep_and_cyclic_schemas_are_refused() {
     let aliases = Vec::from_iter((0..9_000).map(|number| format!("A{number}")));
     let doubling = Map::from_iter((0..40).map(|level| {
-        let next = if level < 39 { json!({"$ref": format!("#/$defs/{}", level + 1)}) } else { json!(true) };
+        let next = if level < 39 {
+            json!({"$ref": format!("#/$defs/{}", level + 1)})
+        } else {
+            json!(true)
+        };
         (level.to_string(), json!({"allOf": [next, next]}))
     }));
     let option = format!("message A {{ option (x) = {}; }}", nested("{a", "{}", "}", 50_000));
@@ -54,7 +59,11 @@ fn schemas_11_huge_deep_and_cyclic_schemas_are_refused() {
         (Format::Protobuf, "import '/etc/passwd';".into(), "invalid PROTOBUF schema"),
         (Format::Protobuf, "import 'default';".into(), "cycle"),
         (Format::Protobuf, "YgFh".into(), "unknown syntax `a`"),
-        (Format::Protobuf, "message A { option map_entry = true; }".into(), "no valid key and value"),
+        (
+            Format::Protobuf,
+            "message A { option map_entry = true; }".into(),
+            "no valid key and value",
+        ),
         (
             Format::Protobuf,
             "package google.protobuf; message Any {}".into(),
@@ -63,8 +72,16 @@ fn schemas_11_huge_deep_and_cyclic_schemas_are_refused() {
         (Format::Protobuf, "edition = '2023';".into(), "editions are not supported"),
         (Format::Json, r#"{"pattern": "w)"}"#.into(), "cannot use the pattern `w)`"),
         (Format::Json, nested(r#"{"not":"#, "true", "}", 10_000), "recursion limit"),
-        (Format::Json, r##"{"properties":{"a":{"anyOf":[{"$ref":"#/properties/a"}]}}}"##.into(), "cycle"),
-        (Format::Json, json!({"$ref": "#/$defs/0", "$defs": doubling}).to_string(), "too many subschemas"),
+        (
+            Format::Json,
+            r##"{"properties":{"a":{"anyOf":[{"$ref":"#/properties/a"}]}}}"##.into(),
+            "cycle",
+        ),
+        (
+            Format::Json,
+            json!({"$ref": "#/$defs/0", "$defs": doubling}).to_string(),
+            "too many subschemas",
+        ),
         (Format::Json, r#"{"$ref":"file:///etc/passwd"}"#.into(), "never read"),
         (Format::Json, r#"{"$ref":"http://localhost:1/a.json"}"#.into(), "never read"),
         (Format::Json, r#"{"$schema":"file:///etc/passwd"}"#.into(), "unsupported scheme"),
@@ -98,7 +115,11 @@ async fn schemas_11_avro_data_cannot_claim_more_than_it_has() -> TestResult {
         ),
         (doubling_records(None).to_string(), b"", "more values"),
         ("\"string\"".into(), many, "ends too early"),
-        (json!({"type": "fixed", "name": "F", "size": 1u64 << 31}).to_string(), b"x", "ends too early"),
+        (
+            json!({"type": "fixed", "name": "F", "size": 1u64 << 31}).to_string(),
+            b"x",
+            "ends too early",
+        ),
         (LIST.into(), &[2; 100_000], "nested more than 100 levels"),
         (LIST.into(), b"\x02\x02", "field `next.next.next`: the data ends too early"),
         (LIST.into(), b"\x05", "no index -3"),
@@ -115,22 +136,32 @@ async fn schemas_11_avro_data_cannot_claim_more_than_it_has() -> TestResult {
 async fn schemas_11_long_names_cannot_fill_the_memory() -> TestResult {
     let items = json!({"type": "enum", "name": "E", "symbols": ["A".repeat(500)]});
     let schema = parse(Format::Avro, json!({"type": "array", "items": items}))?;
-    assert_error(decode(&schema, &[&b"\xe0\xd4\x03"[..], &[0; 30_001]].concat()).await, "grows too much");
+    assert_error(
+        decode(&schema, &[&b"\xe0\xd4\x03"[..], &[0; 30_001]].concat()).await,
+        "grows too much",
+    );
     Ok(())
 }
 
 #[tokio::test]
 async fn schemas_11_protobuf_data_has_a_limited_depth() -> TestResult {
-    let text = "syntax = 'proto3'; import 'google/protobuf/any.proto'; message A { A a = 1; google.protobuf.Any any = 2; }";
+    let text = "syntax = 'proto3'; import 'google/protobuf/any.proto'; message A { A a = 1; \
+        google.protobuf.Any any = 2; }";
     let schema = parse(Format::Protobuf, text)?;
     let deep = |levels| (0..levels).fold(Vec::new(), |inner, _| length_delimited(0x0a, &inner));
     decode(&schema, &deep(99)).await?;
     assert_error(decode(&schema, &deep(2_000)).await, "nested more than 100 levels");
     let any = |inner: Vec<u8>, _| {
-        length_delimited(0x12, &[length_delimited(0x0a, b"x/A"), length_delimited(0x12, &inner)].concat())
+        length_delimited(
+            0x12,
+            &[length_delimited(0x0a, b"x/A"), length_delimited(0x12, &inner)].concat(),
+        )
     };
     // At the limit, the rest is shown as bytes.
-    assert_eq!(decode(&schema, &(0..2_000).fold(Vec::new(), any)).await?.matches("@type").count(), 98);
+    assert_eq!(
+        decode(&schema, &(0..2_000).fold(Vec::new(), any)).await?.matches("@type").count(),
+        98
+    );
     assert_error(decode(&schema, b"\x12\xff\xff\xff\x7f").await, "offset 7 of t-2: field `any`: ");
     assert_error(decode(&schema, b"\0\0\0\0\x01\xfe\xff\xff\x01").await, "message indexes");
     assert_error(decode(&schema, b"\0\0\0\0\x01\x02\x08").await, "no message with the indexes [4]");

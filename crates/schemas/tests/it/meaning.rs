@@ -1,4 +1,5 @@
-//! A schema never changes the meaning of a record. `interop/schema-registry/compare.py` checks the same rules on random schemas.
+//! A schema never changes the meaning of a record. `interop/schema-registry/compare.py` checks the
+//! same rules on random schemas.
 
 use std::collections::BTreeMap;
 
@@ -40,10 +41,18 @@ fn states(symbols: &[&str]) -> Value {
 }
 
 /// Returns a registry in which this is the schema 1, and the latest version of each subject.
-fn registry_with(format: Format, text: &str, uses_latest: &str) -> Result<SchemaRegistry, BoxError> {
-    let body = json!({"subject": "t-value", "version": 2, "id": 1, "schemaType": format, "schema": text});
+fn registry_with(
+    format: Format,
+    text: &str,
+    uses_latest: &str,
+) -> Result<SchemaRegistry, BoxError> {
+    let body =
+        json!({"subject": "t-value", "version": 2, "id": 1, "schemaType": format, "schema": text});
     let url = ScriptedRegistry::start(move |_| support::json(200, &body)).url;
-    Ok(SchemaRegistry::from_settings([("schema.registry.url", &*url), ("use.latest.version", uses_latest)])?)
+    Ok(SchemaRegistry::from_settings([
+        ("schema.registry.url", &*url),
+        ("use.latest.version", uses_latest),
+    ])?)
 }
 
 fn serializer(own: &Value, latest: &Value) -> Result<AvroSerializer, BoxError> {
@@ -51,7 +60,10 @@ fn serializer(own: &Value, latest: &Value) -> Result<AvroSerializer, BoxError> {
     Ok(AvroSerializer::new(&registry, Schema::new(Format::Avro, own.to_string()))?)
 }
 
-async fn write<T: Serialize + Sync>(serializer: &AvroSerializer, value: &T) -> Result<Vec<u8>, BoxError> {
+async fn write<T: Serialize + Sync>(
+    serializer: &AvroSerializer,
+    value: &T,
+) -> Result<Vec<u8>, BoxError> {
     let written = serializer.serialize_record(Record::to("t"), Part::Value, value).await?;
     Ok(written.value.unwrap()[5..].to_vec())
 }
@@ -62,7 +74,8 @@ fn read<T: DeserializeOwned>(writer: &Value, data: &[u8]) -> milena_schemas::Res
 
 #[tokio::test]
 async fn schemas_13_new_branch_does_not_turn_a_payment_into_a_failure() -> TestResult {
-    let (old, new) = (json!(["Created", "Paid"].map(event)), json!(["Created", "Failed", "Paid"].map(event)));
+    let (old, new) =
+        (json!(["Created", "Paid"].map(event)), json!(["Created", "Failed", "Paid"].map(event)));
     assert_eq!(write(&serializer(&old, &new)?, &Event::Paid(Paid { id: 1 })).await?, [4, 2]);
     Ok(())
 }
@@ -177,7 +190,8 @@ async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
     let row = Row { a: 1, b: vec![2], old: Some(Paid { id: 3 }) };
     let orders = (0..256).map(|number| [0, 2, 4, 6].map(|shift| number >> shift & 3));
     for order in orders.filter(|order| (0..4).all(|index| order.contains(&index))) {
-        let schema = json!({"type": "record", "name": "Row", "fields": order.map(|index| &fields[index].0)});
+        let schema =
+            json!({"type": "record", "name": "Row", "fields": order.map(|index| &fields[index].0)});
         let (serializer, expected) =
             (serializer(&schema, &schema)?, order.map(|index| fields[index].1).concat());
         assert_eq!(write(&serializer, &row).await?, expected);
@@ -186,7 +200,10 @@ async fn schemas_13_fields_are_written_by_name_in_each_order() -> TestResult {
             write(&serializer, &json!({"a": 1, "b": [], "new": null, "old": null})).await,
             "two values",
         );
-        assert_error(write(&serializer, &json!({"a": 1, "new": null})).await, "field `b`: it is missing");
+        assert_error(
+            write(&serializer, &json!({"a": 1, "new": null})).await,
+            "field `b`: it is missing",
+        );
     }
     Ok(())
 }
@@ -195,7 +212,8 @@ async fn write_with<T: Serialize + Sync>(schema: &Value, value: &T) -> Result<Ve
     write(&serializer(schema, schema)?, value).await
 }
 
-/// Tries all unions of these branches as the program's schema, as the latest version, and as the schema of a record.
+/// Tries all unions of these branches as the program's schema, as the latest version, and as the
+/// schema of a record.
 #[tokio::test]
 async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -209,14 +227,20 @@ async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
         Paid(OrderPaid),
         Refunded(OrderPaid),
     }
-    async fn check<T: Serialize + DeserializeOwned + PartialEq + Sync>(name: &str, value: T) -> TestResult {
+    async fn check<T: Serialize + DeserializeOwned + PartialEq + Sync>(
+        name: &str,
+        value: T,
+    ) -> TestResult {
         const NAMES: [&str; 4] = ["null", "Failed", "OrderPaid", "Refunded"];
         let union = |names: &[&str]| {
-            Value::from_iter(names.iter().map(|name| if *name == "null" { json!(name) } else { event(name) }))
+            Value::from_iter(
+                names.iter().map(|name| if *name == "null" { json!(name) } else { event(name) }),
+            )
         };
         for subset in 1..16 {
-            let names =
-                Vec::from_iter((0..4).rev().filter(|bit| subset >> bit & 1 == 1).map(|bit| NAMES[bit]));
+            let names = Vec::from_iter(
+                (0..4).rev().filter(|bit| subset >> bit & 1 == 1).map(|bit| NAMES[bit]),
+            );
             let expected =
                 names.iter().position(|other| *other == name).map(|index| vec![2 * index as u8, 2]);
             for own in [&names[..], &NAMES] {
@@ -224,8 +248,8 @@ async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
                 assert_eq!(written.ok(), expected, "{name} from {own:?} to {names:?}");
             }
             for (index, branch) in names.iter().enumerate() {
-                let is_read =
-                    read::<T>(&union(&names), &[2 * index as u8, 2]).is_ok_and(|read| read == value);
+                let is_read = read::<T>(&union(&names), &[2 * index as u8, 2])
+                    .is_ok_and(|read| read == value);
                 assert_eq!(is_read, *branch == name, "{branch} of {names:?} as {name}");
             }
         }
@@ -234,7 +258,8 @@ async fn schemas_13_event_has_the_branch_of_its_name_or_none() -> TestResult {
     check("Refunded", Change::Refunded(OrderPaid { id: 1 })).await?;
     check("OrderPaid", Change::Paid(OrderPaid { id: 1 })).await?;
     check("OrderPaid", Some(OrderPaid { id: 1 })).await?;
-    let (both, refund) = (json!(["OrderPaid", "Refunded"].map(event)), Refunded(OrderPaid { id: 1 }));
+    let (both, refund) =
+        (json!(["OrderPaid", "Refunded"].map(event)), Refunded(OrderPaid { id: 1 }));
     assert_error(read::<Refunded>(&both, &[0, 2]), "OrderPaid does not match");
     let mut longer = both;
     longer[1]["fields"] =
@@ -261,9 +286,11 @@ async fn schemas_13_two_rust_values_never_get_the_same_bytes() -> TestResult {
     let amounts = serializer(&union, &union)?;
     assert_eq!(write(&amounts, &Amount::Cents(1)).await?, [2, 2]);
     assert_error(write(&amounts, &Amount::Points(1)).await, "Cents and Points both match");
-    for entry in
-        [Entry::Debit(Amount::Cents(1)), Entry::Debit(Amount::Null), Entry::Undo(Event::Created { id: 1 })]
-    {
+    for entry in [
+        Entry::Debit(Amount::Cents(1)),
+        Entry::Debit(Amount::Null),
+        Entry::Undo(Event::Created { id: 1 }),
+    ] {
         assert_error(write(&amounts, &entry).await, "no union within a union");
     }
     assert_eq!(write(&amounts, &Some(Some(1))).await?, [2, 2]);
@@ -278,7 +305,12 @@ async fn schemas_13_latest_version_gets_the_whole_value_or_nothing() -> TestResu
         (json!({"id": 1}), json!({"type": "bytes", "logicalType": "decimal", "precision": 4}));
     for (own, latest, value, reason) in [
         (event("Paid"), event("Failed"), &paid, "Failed cannot read"),
-        (event("Paid"), json!({"type": "record", "name": "Paid", "fields": []}), &paid, "no such field"),
+        (
+            event("Paid"),
+            json!({"type": "record", "name": "Paid", "fields": []}),
+            &paid,
+            "no such field",
+        ),
         (json!("long"), json!("float"), &json!(16_777_217), "float cannot read"),
         (json!("long"), json!("double"), &json!(i64::MAX), "double cannot read"),
         (json!("string"), decimal, &json!("1"), "cannot read"),
@@ -306,7 +338,10 @@ async fn schemas_13_latest_version_gets_the_whole_value_or_nothing() -> TestResu
 fn schemas_13_branch_is_not_taken_for_its_namesake_in_another_namespace() -> TestResult {
     let writer = parse(Format::Avro, json!(["orders.Deleted", "users.Deleted"].map(event)))?;
     let reader = parse(Format::Avro, json!([event("users.Deleted")]))?;
-    assert_error(writer.read_avro::<Value>(&[0, 2], Some(&reader)), "the writer has orders.Deleted");
+    assert_error(
+        writer.read_avro::<Value>(&[0, 2], Some(&reader)),
+        "the writer has orders.Deleted",
+    );
     assert_eq!(writer.read_avro::<Value>(&[2, 2], Some(&reader))?, json!({"id": 1}));
     Ok(())
 }
@@ -334,7 +369,8 @@ fn schemas_13_rust_type_without_a_name_does_not_guess_its_branch() -> TestResult
     Ok(())
 }
 
-/// Serde buffers the field `event` in each of these types, so the decoder never learns that it is read into a `Paid`.
+/// Serde buffers the field `event` in each of these types, so the decoder never learns that it is
+/// read into a `Paid`.
 #[test]
 fn schemas_13_field_that_serde_buffers_does_not_guess_its_branch() -> TestResult {
     #[derive(Debug, PartialEq, Deserialize)]
@@ -362,8 +398,7 @@ fn schemas_13_field_that_serde_buffers_does_not_guess_its_branch() -> TestResult
         Payment(Paid),
     }
     let kind = json!({"type": "enum", "name": "Kind", "symbols": ["Payment"]});
-    let fields =
-        json!([{"name": "event", "type": (["Failed", "Paid"].map(event))}, {"name": "kind", "type": kind}]);
+    let fields = json!([{"name": "event", "type": (["Failed", "Paid"].map(event))}, {"name": "kind", "type": kind}]);
     let mut row = json!({"type": "record", "name": "Row", "fields": fields});
     let (failed, paid) = (&[0, 2, 0], &[2, 2, 0]);
     assert_error(read::<Untagged>(&row, failed), "cannot tell it from Paid");
@@ -391,13 +426,17 @@ fn schemas_13_renamed_field_is_read_through_its_alias() -> TestResult {
     let row = |fields: Value| json!({"type": "record", "name": "Row", "fields": fields});
     let renamed = json!({"name": "new", "aliases": ["old"], "type": "int"});
     assert_eq!(read::<Row>(&row(json!([renamed])), &[2])?.old, Some(1));
-    assert_eq!(read::<Row>(&row(json!([{"name": "old", "type": "int"}, renamed])), &[4, 2])?.old, Some(2));
+    assert_eq!(
+        read::<Row>(&row(json!([{"name": "old", "type": "int"}, renamed])), &[4, 2])?.old,
+        Some(2)
+    );
     Ok(())
 }
 
 #[test]
 fn schemas_13_bytes_of_a_decimal_are_not_read_as_its_text() {
-    let decimal = json!(["null", {"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}]);
+    let decimal =
+        json!(["null", {"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2}]);
     assert_error(read::<String>(&decimal, b"\x02\x021"), "not a text");
 }
 
@@ -413,7 +452,10 @@ async fn schemas_13_rust_arrays_are_written_as_they_are_read() -> TestResult {
         assert_eq!(write_with(&schema, &Some([1u8, 2])).await?, data);
         assert_eq!(write_with(&schema, &Some(vec![1u8, 2])).await?, data);
     }
-    assert_error(write_with(&json!({"type": "fixed", "name": "F", "size": 2}), &[1u8]).await, "1 bytes");
+    assert_error(
+        write_with(&json!({"type": "fixed", "name": "F", "size": 2}), &[1u8]).await,
+        "1 bytes",
+    );
     assert_error(write_with(&json!("bytes"), &[256]).await, "does not fit");
     assert_error(write_with(&event("Paid"), &vec![1]).await, "does not fit");
     assert_eq!(write_with(&json!(["null", event("Paid")]), &Some((1,))).await?, [2, 2]);
@@ -423,13 +465,15 @@ async fn schemas_13_rust_arrays_are_written_as_they_are_read() -> TestResult {
 /// The values are chosen so that their JSON looks like that of other branches.
 #[tokio::test]
 async fn schemas_14_each_pair_of_branches_keeps_its_values() -> TestResult {
-    let one_field =
-        |name, field| json!({"type": "record", "name": name, "fields": [{"name": field, "type": "string"}]});
+    let one_field = |name, field| json!({"type": "record", "name": name, "fields": [{"name": field, "type": "string"}]});
     let branches: [(Value, &[&[u8]]); 16] = [
         (json!("null"), &[b""]),
         (json!("int"), &[b"\x0e"]),
         (json!("long"), &[b"\x0e", b"\x80\x80\x80\x80\x20"]),
-        (json!("float"), &[&7f32.to_le_bytes(), &f32::NAN.to_le_bytes(), &7.038_531e-26_f32.to_le_bytes()]),
+        (
+            json!("float"),
+            &[&7f32.to_le_bytes(), &f32::NAN.to_le_bytes(), &7.038_531e-26_f32.to_le_bytes()],
+        ),
         (json!("double"), &[&7f64.to_le_bytes(), &f64::NAN.to_le_bytes(), &(-0f64).to_le_bytes()]),
         (json!("string"), &[b"\x06007", b"\x06NaN", b"\x08AAAA", b"\x141970-01-01"]),
         (json!("bytes"), &[b"\x06\0\0\0", b"\x06\xd7\x6d\xf8"]),
@@ -438,7 +482,10 @@ async fn schemas_14_each_pair_of_branches_keeps_its_values() -> TestResult {
             json!({"type": "fixed", "name": "D", "size": 2, "logicalType": "decimal", "precision": 4}),
             &[b"\x04\xd2"],
         ),
-        (json!({"type": "bytes", "logicalType": "big-decimal"}), &[b"\x06\x02\x07\0", b"\x06\x02\x07\x05"]),
+        (
+            json!({"type": "bytes", "logicalType": "big-decimal"}),
+            &[b"\x06\x02\x07\0", b"\x06\x02\x07\x05"],
+        ),
         (json!({"type": "int", "logicalType": "date"}), &[b"\0", b"\xfe\xff\xff\xff\x0f"]),
         (json!({"type": "enum", "name": "E", "symbols": ["AAAA", "NaN"]}), &[b"\0", b"\x02"]),
         (json!({"type": "enum", "name": "G", "symbols": ["AAAA"]}), &[b"\0"]),
@@ -476,7 +523,8 @@ async fn assert_round_trips(format: Format, schema: &str, cases: &[(&[u8], &str)
 #[tokio::test]
 async fn schemas_14_branch_is_named_only_where_it_is_ambiguous() -> TestResult {
     let decimal = json!({"type": "bytes", "logicalType": "decimal", "precision": 4, "scale": 2});
-    let union = json!(["null", "string", {"type": "map", "values": "string"}, decimal, "int", "long"]);
+    let union =
+        json!(["null", "string", {"type": "map", "values": "string"}, decimal, "int", "long"]);
     let cases: [(&[u8], &str); 6] = [
         (b"\x04\x02\x0cstring\x02v\0", r#"{"map":{"string":"v"}}"#),
         (b"\x04\x02\x02k\x02v\0", r#"{"k":"v"}"#),
@@ -535,7 +583,9 @@ async fn schemas_14_refused_value_of_a_named_branch_does_not_become_a_map() -> T
 async fn schemas_14_each_key_of_a_map_is_kept() -> TestResult {
     let avro = parse(Format::Avro, json!(["int", "string", {"type": "map", "values": "string"}]))?;
     let protobuf = parse(Format::Protobuf, "message A { map<string, string> m = 1; }")?;
-    for key in [&b"$serde_json::private::RawValue"[..], b"\xff", b"@bytes", b"@bytes:/w==", b"@bytes:?"] {
+    for key in
+        [&b"$serde_json::private::RawValue"[..], b"\xff", b"@bytes", b"@bytes:/w==", b"@bytes:?"]
+    {
         let length = key.len() as u8;
         for (schema, data) in [
             (&avro, [&[4, 2, 2 * length], key, b"\x081234\0"].concat()),
@@ -550,11 +600,13 @@ async fn schemas_14_each_key_of_a_map_is_kept() -> TestResult {
 #[tokio::test]
 async fn schemas_15_odd_avro_field_hides_nothing_and_is_kept() -> TestResult {
     let odd = json!(["string", {"type": "bytes", "logicalType": "big-decimal"}]);
-    let fields =
-        json!([{"name": "s", "type": "string"}, {"name": "u", "type": odd}, {"name": "id", "type": "int"}]);
+    let fields = json!([{"name": "s", "type": "string"}, {"name": "u", "type": odd}, {"name": "id", "type": "int"}]);
     let schema = json!({"type": "record", "name": "Paid", "fields": fields});
     let cases: [(&[u8], &str); 2] = [
-        (b"\x02\xff\0\x02\xff\x02", r#"{"s":{"@bytes":"/w=="},"u":{"string":{"@bytes":"/w=="}},"id":1}"#),
+        (
+            b"\x02\xff\0\x02\xff\x02",
+            r#"{"s":{"@bytes":"/w=="},"u":{"string":{"@bytes":"/w=="}},"id":1}"#,
+        ),
         (b"\x02a\x02\x02\xff\x02", r#"{"s":"a","u":{"bytes":{"@bytes":"/w=="}},"id":1}"#),
     ];
     assert_eq!(read::<Paid>(&schema, cases[0].0)?, Paid { id: 1 });
@@ -563,8 +615,12 @@ async fn schemas_15_odd_avro_field_hides_nothing_and_is_kept() -> TestResult {
 
 #[test]
 fn schemas_15_each_price_is_a_multiple_of_a_cent() -> TestResult {
-    let price = json!({"oneOf": [{"type": "null"}, {"type": "number", "multipleOf": 0.01, "maximum": 20}]});
-    let schema = parse(Format::Json, json!({"items": {"$ref": "#/$defs/price"}, "$defs": {"price": price}}))?;
+    let price =
+        json!({"oneOf": [{"type": "null"}, {"type": "number", "multipleOf": 0.01, "maximum": 20}]});
+    let schema = parse(
+        Format::Json,
+        json!({"items": {"$ref": "#/$defs/price"}, "$defs": {"price": price}}),
+    )?;
     for mills in 19_000..21_000 {
         let json = format!("[-0.07,{}.{:03}]", mills / 1_000, mills % 1_000);
         assert_eq!(encode(&schema, &json).is_ok(), mills % 10 == 0 && mills <= 20_000, "{json}");
@@ -577,15 +633,19 @@ fn schemas_15_each_price_is_a_multiple_of_a_cent() -> TestResult {
 async fn schemas_14_protobuf_floats_keep_their_bits() -> TestResult {
     let cases: [(&[u8], &str); 2] =
         [(b"\x0d\0\0\0\x80", r#"{"f":-0.0}"#), (b"\x0d\xff\xff\x7f\x7f", r#"{"f":3.4028235e+38}"#)];
-    assert_round_trips(Format::Protobuf, "syntax = 'proto3'; message A { float f = 1; }", &cases).await
+    assert_round_trips(Format::Protobuf, "syntax = 'proto3'; message A { float f = 1; }", &cases)
+        .await
 }
 
 #[test]
 fn schemas_14_protobuf_integers_are_never_rounded() -> TestResult {
-    let schema = parse(Format::Protobuf, "syntax = 'proto3'; message A { int64 i = 1; uint64 u = 2; }")?;
-    for json in
-        [r#"{"i":-9223372036854775809}"#, r#"{"u":18446744073709551616}"#, r#"{"i":9007199254740993.0}"#]
-    {
+    let schema =
+        parse(Format::Protobuf, "syntax = 'proto3'; message A { int64 i = 1; uint64 u = 2; }")?;
+    for json in [
+        r#"{"i":-9223372036854775809}"#,
+        r#"{"u":18446744073709551616}"#,
+        r#"{"i":9007199254740993.0}"#,
+    ] {
         assert_error(encode(&schema, json), "int64, found");
     }
     assert_eq!(encode(&schema, r#"{"i":1e2,"u":"3"}"#)?, [8, 100, 16, 3]);
@@ -631,9 +691,13 @@ async fn schemas_15_unusual_names_are_read_but_not_registered() -> TestResult {
     for (namespace, field) in [("my-db.public.t", "size"), ("db", "größe")] {
         let fields = json!([{"name": field, "type": "int"}]);
         let text =
-            json!({"type": "record", "name": "Value", "namespace": namespace, "fields": fields}).to_string();
+            json!({"type": "record", "name": "Value", "namespace": namespace, "fields": fields})
+                .to_string();
         let (registry, value) = (registry_with(Format::Avro, &text, "false")?, json!({field: 1}));
-        assert_eq!(AvroDeserializer::new(&registry).value::<Value>(&record(&with_id(1, &[2]))).await?, value);
+        assert_eq!(
+            AvroDeserializer::new(&registry).value::<Value>(&record(&with_id(1, &[2]))).await?,
+            value
+        );
         let serializer = AvroSerializer::new(&registry, Schema::new(Format::Avro, text))?;
         assert_error(write(&serializer, &value).await, "invalid name");
     }
@@ -650,20 +714,31 @@ async fn schemas_15_spellings_that_java_accepts_are_read() -> TestResult {
 
 #[tokio::test]
 async fn schemas_09_protobuf_option_packed_decides_the_bytes() -> TestResult {
-    let schema =
-        "syntax = 'proto3'; message A { repeated int32 a = 1; repeated int32 b = 2 [packed = false]; }";
-    assert_round_trips(Format::Protobuf, schema, &[(b"\x0a\x01\x07\x10\x07", r#"{"a":[7],"b":[7]}"#)]).await
+    let schema = "syntax = 'proto3'; message A { repeated int32 a = 1; repeated int32 b = 2 \
+        [packed = false]; }";
+    assert_round_trips(
+        Format::Protobuf,
+        schema,
+        &[(b"\x0a\x01\x07\x10\x07", r#"{"a":[7],"b":[7]}"#)],
+    )
+    .await
 }
 
-/// Tries all pairs of types that have the same encoding, with a reader's schema and with a latest version. Java is no reference here,
-/// because it ignores logical types in a resolution. Instead, a conversion is right if both types print the same data alike.
+/// Tries all pairs of types that have the same encoding, with a reader's schema and with a latest
+/// version. Java is no reference here, because it ignores logical types in a resolution. Instead, a
+/// conversion is right if both types print the same data alike.
 #[tokio::test]
 async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
     let logical = |base, name| json!({"type": base, "logicalType": name});
     let decimal = |precision, scale| json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale});
     let texts = [json!("string"), logical("string", "uuid")];
-    let bytes =
-        [json!("bytes"), decimal(8, 0), decimal(8, 2), decimal(9, 2), logical("bytes", "big-decimal")];
+    let bytes = [
+        json!("bytes"),
+        decimal(8, 0),
+        decimal(8, 2),
+        decimal(9, 2),
+        logical("bytes", "big-decimal"),
+    ];
     let ints = [json!("int"), logical("int", "date"), logical("int", "time-millis")];
     let longs = ["time-micros", "timestamp-millis", "timestamp-micros", "local-timestamp-millis"];
     let longs = longs.map(|name| logical("long", name));
@@ -692,7 +767,8 @@ async fn schemas_03_no_conversion_changes_what_a_value_means() -> TestResult {
     Ok(())
 }
 
-/// Lets serde skip each value of a field, with each default, in plain and nullable types, and in a plain and a flattened struct.
+/// Lets serde skip each value of a field, with each default, in plain and nullable types, and in a
+/// plain and a flattened struct.
 #[tokio::test]
 async fn schemas_13_skipped_field_is_never_read_as_another_value() -> TestResult {
     #[derive(Serialize)]
@@ -725,14 +801,19 @@ async fn schemas_13_skipped_field_is_never_read_as_another_value() -> TestResult
             let serializer = serializer(&schema, &schema)?;
             for value in [&Value::Null, &values[0], &values[1]] {
                 let row = &Row { field: value.clone() };
-                for written in [write(&serializer, row).await, write(&serializer, &Flattened { row }).await] {
+                for written in
+                    [write(&serializer, row).await, write(&serializer, &Flattened { row }).await]
+                {
                     if written.is_err() && !default.is_null() {
                         assert_error(written, "`skip_serializing_if`");
                         continue;
                     }
                     // A null only says that the value is absent, as a missing member does in JSON.
                     let read = &read::<Value>(&schema, &written?)?["field"];
-                    assert!(read == value || read.is_null(), "{value} is read as {read} with {field}");
+                    assert!(
+                        read == value || read.is_null(),
+                        "{value} is read as {read} with {field}"
+                    );
                 }
             }
         }

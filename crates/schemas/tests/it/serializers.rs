@@ -4,21 +4,23 @@ use milena::admin::{ConfigAlteration, ConfigResource};
 use milena::consumer::StartAt;
 use milena::producer::Serializer;
 use milena::record::{Header, Headers, RecordBuf};
-use milena::{Admin, BoxError, Consumer, ConsumerRecord, Producer, Record, ShareRecord, TopicPartition};
+use milena::{
+    Admin, BoxError, Consumer, ConsumerRecord, Producer, Record, ShareRecord, TopicPartition,
+};
 use milena_broker::EmbeddedCluster;
 use milena_schemas::dynamic::{JsonDecoder, JsonEncoder};
 use milena_schemas::server::{ClusterBuilderExt, ClusterExt};
 use milena_schemas::{
-    AvroDeserializer, AvroSerializer, ErrorKind, Format, JsonDeserializer, JsonSerializer, ParsedSchema,
-    Part, ProtobufDeserializer, ProtobufSerializer, Schema, SchemaRegistry, Version,
+    AvroDeserializer, AvroSerializer, ErrorKind, Format, JsonDeserializer, JsonSerializer,
+    ParsedSchema, Part, ProtobufDeserializer, ProtobufSerializer, Schema, SchemaRegistry, Version,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::support::{TestResult, assert_error, parse, record, with_id};
 
-const PROTO: &str =
-    "syntax = 'proto3'; package shop; message Other {} message Outer { message Order { int32 count = 1; } }";
+const PROTO: &str = "syntax = 'proto3'; package shop; message Other {} message Outer { message \
+    Order { int32 count = 1; } }";
 
 #[derive(Clone, PartialEq, Serialize, Deserialize, prost::Message)]
 struct Order {
@@ -29,7 +31,8 @@ struct Order {
 const ORDER: Order = Order { count: 3 };
 
 fn avro(more_fields: &str) -> Schema {
-    let text = r#"{"type":"record","name":"shop.Order","fields":[{"name":"count","type":"int"}MORE]}"#;
+    let text =
+        r#"{"type":"record","name":"shop.Order","fields":[{"name":"count","type":"int"}MORE]}"#;
     Schema::new(Format::Avro, text.replace("MORE", more_fields))
 }
 
@@ -37,7 +40,10 @@ async fn cluster() -> Result<EmbeddedCluster, BoxError> {
     Ok(EmbeddedCluster::builder().brokers(1).schema_registry().start().await?)
 }
 
-fn client(cluster: &EmbeddedCluster, settings: &[(&str, &str)]) -> Result<SchemaRegistry, BoxError> {
+fn client(
+    cluster: &EmbeddedCluster,
+    settings: &[(&str, &str)],
+) -> Result<SchemaRegistry, BoxError> {
     let url = cluster.schema_registry_url().ok_or("no registry")?;
     Ok(SchemaRegistry::from_settings([&[("schema.registry.url", &*url)], settings].concat())?)
 }
@@ -64,24 +70,34 @@ async fn schemas_01_id_is_in_the_prefix_or_in_a_header() -> TestResult {
         ("io.confluent.kafka.serializers.schema.id.HeaderSchemaIdSerializer", 0),
     ] {
         let registry = client(&cluster, &[("value.schema.id.serializer", place)])?;
-        let payload =
-            |record: &ConsumerRecord| record.value.as_ref().map(|value| value[prefix_bytes..].to_vec());
+        let payload = |record: &ConsumerRecord| {
+            record.value.as_ref().map(|value| value[prefix_bytes..].to_vec())
+        };
         let record = write(&AvroSerializer::new(&registry, avro(""))?, "a", &ORDER).await?;
         assert_eq!(payload(&record), Some(vec![6]));
         assert_eq!(AvroDeserializer::new(&registry).value::<Order>(&record).await?, ORDER);
         assert_error(JsonDeserializer::new(&registry).value::<Order>(&record).await, "it is AVRO");
 
         let record =
-            write(&JsonSerializer::new(&registry, Schema::new(Format::Json, "{}"))?, "j", &ORDER).await?;
+            write(&JsonSerializer::new(&registry, Schema::new(Format::Json, "{}"))?, "j", &ORDER)
+                .await?;
         assert_eq!(payload(&record), Some(br#"{"count":3}"#.to_vec()));
         assert_eq!(JsonDeserializer::new(&registry).value::<Order>(&record).await?, ORDER);
 
-        let writer =
-            ProtobufSerializer::new(&registry, Schema::new(Format::Protobuf, PROTO), "shop.Outer.Order")?;
+        let writer = ProtobufSerializer::new(
+            &registry,
+            Schema::new(Format::Protobuf, PROTO),
+            "shop.Outer.Order",
+        )?;
         let record = write(&writer, "p", &ORDER).await?;
-        assert_eq!(payload(&record), Some(if prefix_bytes > 0 { vec![4, 2, 0, 8, 3] } else { vec![8, 3] }));
         assert_eq!(
-            ProtobufDeserializer::new(&registry, "shop.Outer.Order").value::<Order>(&record).await?,
+            payload(&record),
+            Some(if prefix_bytes > 0 { vec![4, 2, 0, 8, 3] } else { vec![8, 3] })
+        );
+        assert_eq!(
+            ProtobufDeserializer::new(&registry, "shop.Outer.Order")
+                .value::<Order>(&record)
+                .await?,
             ORDER
         );
         let other = ProtobufDeserializer::new(&registry, "shop.Other");
@@ -121,10 +137,13 @@ async fn schemas_01_producer_sends_keys_and_replaces_old_id_headers() -> TestRes
         .typed(AvroSerializer::new(&registry, avro(""))?)
         .keys(keys);
     let mut forwarded = ConsumerRecord::new("t", 0, 0);
-    forwarded.headers =
-        Headers::default().with(&[Header::new("__value_schema_id", &[1; 17]), Header::new("own", "1")]);
+    forwarded.headers = Headers::default()
+        .with(&[Header::new("__value_schema_id", &[1; 17]), Header::new("own", "1")]);
     producer.send_with_key(Record::from(&forwarded), "k", &ORDER).await?.await?;
-    producer.send_tombstone(Record::to("t").headers(&[Header::new("own", "2")]), "k").await?.await?;
+    producer
+        .send_tombstone(Record::to("t").headers(&[Header::new("own", "2")]), "k")
+        .await?
+        .await?;
 
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new("t", 0), StartAt::Beginning)])?;
@@ -145,13 +164,16 @@ async fn schemas_01_producer_sends_keys_and_replaces_old_id_headers() -> TestRes
     Ok(())
 }
 
-/// Tries all pipelines of three steps. Each step replaces the key or the value, puts its id into a prefix or a header, and keeps the rest.
+/// Tries all pipelines of three steps. Each step replaces the key or the value, puts its id into a
+/// prefix or a header, and keeps the rest.
 #[tokio::test]
 async fn schemas_01_each_part_is_read_as_it_was_last_written() -> TestResult {
     let (cluster, mut steps) = (cluster().await?, Vec::new());
     for place in ["PrefixSchemaIdSerializer", "HeaderSchemaIdSerializer"] {
-        let registry =
-            client(&cluster, &[("key.schema.id.serializer", place), ("value.schema.id.serializer", place)])?;
+        let registry = client(
+            &cluster,
+            &[("key.schema.id.serializer", place), ("value.schema.id.serializer", place)],
+        )?;
         let serializer = AvroSerializer::new(&registry, avro(""))?;
         steps.extend([Part::Key, Part::Value].map(|part| (part, serializer.clone())));
     }
@@ -160,8 +182,10 @@ async fn schemas_01_each_part_is_read_as_it_was_last_written() -> TestResult {
         let mut record = consumed(Record::to("t").headers(&[Header::new("own", "1")]).to_owned());
         let mut expected = [None, None];
         for count in 1..=3 {
-            let ((part, serializer), order) = (&steps[pipeline >> (2 * count - 2) & 3], Order { count });
-            record = consumed(serializer.serialize_record(Record::from(&record), *part, &order).await?);
+            let ((part, serializer), order) =
+                (&steps[pipeline >> (2 * count - 2) & 3], Order { count });
+            record =
+                consumed(serializer.serialize_record(Record::from(&record), *part, &order).await?);
             expected[usize::from(*part == Part::Value)] = Some(order);
             let read = [reader.key(&record).await.ok(), reader.value(&record).await.ok()];
             assert_eq!(read, expected, "pipeline {pipeline}");
@@ -187,21 +211,28 @@ async fn schemas_02_settings_choose_the_version() -> TestResult {
     let cluster = cluster().await?;
     let (registry, newer) =
         (client(&cluster, &[])?, avro(r#",{"name":"gift","type":"boolean","default":true}"#));
-    let looking = AvroSerializer::new(&client(&cluster, &[("auto.register.schemas", "false")])?, avro(""))?;
+    let looking =
+        AvroSerializer::new(&client(&cluster, &[("auto.register.schemas", "false")])?, avro(""))?;
     let latest = client(&cluster, &[("use.latest.version", "true")])?;
     assert_error(write(&looking, "new", &ORDER).await, "subject `new-value`");
-    let ids = [registry.register("t-value", &avro("")).await?, registry.register("t-value", &newer).await?];
+    let ids = [
+        registry.register("t-value", &avro("")).await?,
+        registry.register("t-value", &newer).await?,
+    ];
     let old = write(&looking, "t", &ORDER).await?;
     assert_eq!(old.value, Some(with_id(ids[0], &[6]).into()));
     assert_eq!(
         write(&AvroSerializer::new(&latest, avro(""))?, "t", &ORDER).await?.value,
         Some(with_id(ids[1], &[6, 1]).into())
     );
-    let reader = AvroDeserializer::new(&registry).reader_schema(parse(Format::Avro, &newer.text)?)?;
+    let reader =
+        AvroDeserializer::new(&registry).reader_schema(parse(Format::Avro, &newer.text)?)?;
     assert_eq!(reader.value::<serde_json::Value>(&old).await?, json!({"count": 3, "gift": true}));
 
     let timed = |unit| {
-        avro(&format!(r#",{{"name":"at","type":{{"type":"long","logicalType":"timestamp-{unit}"}}}}"#))
+        avro(&format!(
+            r#",{{"name":"at","type":{{"type":"long","logicalType":"timestamp-{unit}"}}}}"#
+        ))
     };
     registry.register("u-value", &timed("micros")).await?;
     let writer = AvroSerializer::new(&latest, timed("millis"))?;
@@ -210,9 +241,15 @@ async fn schemas_02_settings_choose_the_version() -> TestResult {
         "field `at`: the writer has long (Timestamp",
     );
 
-    registry.register("p-value", &Schema::new(Format::Protobuf, PROTO.replace("int32", "sint32"))).await?;
-    let writer = ProtobufSerializer::new(&latest, Schema::new(Format::Protobuf, PROTO), "Outer.Order")?;
-    assert_error(write(&writer, "p", &ORDER).await, "field `shop.Outer.Order.count`: it has another type");
+    registry
+        .register("p-value", &Schema::new(Format::Protobuf, PROTO.replace("int32", "sint32")))
+        .await?;
+    let writer =
+        ProtobufSerializer::new(&latest, Schema::new(Format::Protobuf, PROTO), "Outer.Order")?;
+    assert_error(
+        write(&writer, "p", &ORDER).await,
+        "field `shop.Outer.Order.count`: it has another type",
+    );
     Ok(())
 }
 
@@ -220,9 +257,14 @@ async fn schemas_02_settings_choose_the_version() -> TestResult {
 async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
     let cluster = cluster().await?;
     let registry = client(&cluster, &[])?;
-    let writer =
-        AvroSerializer::new(&registry, Schema::new(Format::Avro, avro("").text.replace("int", "string")))?;
-    assert_error(write(&writer, "a", &ORDER).await, "field `count`: the Rust type i32 does not fit");
+    let writer = AvroSerializer::new(
+        &registry,
+        Schema::new(Format::Avro, avro("").text.replace("int", "string")),
+    )?;
+    assert_error(
+        write(&writer, "a", &ORDER).await,
+        "field `count`: the Rust type i32 does not fit",
+    );
     let small = Schema::new(Format::Json, r#"{"properties":{"count":{"maximum":2}}}"#);
     assert_error(
         write(&JsonSerializer::new(&registry, small.clone())?, "j", &ORDER).await,
@@ -245,11 +287,13 @@ async fn schemas_10_value_that_does_not_fit_names_its_field() -> TestResult {
 async fn subjects_are_checked_and_deleted() -> TestResult {
     let cluster = cluster().await?;
     let (registry, subject) = (client(&cluster, &[])?, "a/b c");
-    let [int, long, text] = ["\"int\"", "\"long\"", "\"string\""].map(|text| Schema::new(Format::Avro, text));
+    let [int, long, text] =
+        ["\"int\"", "\"long\"", "\"string\""].map(|text| Schema::new(Format::Avro, text));
     let ids = [registry.register(subject, &int).await?, registry.register(subject, &long).await?];
     assert_eq!(registry.compatibility_level(subject).await?, "BACKWARD");
     assert!(
-        registry.check(subject, &long).await?.is_empty() && !registry.check(subject, &text).await?.is_empty()
+        registry.check(subject, &long).await?.is_empty()
+            && !registry.check(subject, &text).await?.is_empty()
     );
     assert_eq!(
         registry.register(subject, &text).await.map_err(|error| error.kind()),
@@ -260,7 +304,10 @@ async fn subjects_are_checked_and_deleted() -> TestResult {
     assert_eq!(registry.delete(subject, None, false).await?, [1]);
     assert_eq!(registry.schema_by_id(ids[0]).await?, int);
     assert_eq!(registry.delete(subject, None, true).await?, [1]);
-    assert_eq!(registry.schema_by_id(ids[0]).await.map_err(|error| error.kind()), Err(ErrorKind::NotFound));
+    assert_eq!(
+        registry.schema_by_id(ids[0]).await.map_err(|error| error.kind()),
+        Err(ErrorKind::NotFound)
+    );
     Ok(())
 }
 
@@ -275,19 +322,26 @@ async fn imports_of_a_file_are_registered_under_their_names() -> TestResult {
         std::fs::write(folder.path().join(format!("{name}.proto")), text)?;
     }
     let registry = client(&cluster, &[])?;
-    let schema = registry.register_imports(&ParsedSchema::from_file(&folder.path().join("a.proto"))?).await?;
-    assert_eq!(Vec::from_iter(schema.references.iter().map(|reference| &*reference.subject)), ["b.proto"]);
+    let schema = registry
+        .register_imports(&ParsedSchema::from_file(&folder.path().join("a.proto"))?)
+        .await?;
+    assert_eq!(
+        Vec::from_iter(schema.references.iter().map(|reference| &*reference.subject)),
+        ["b.proto"]
+    );
     assert_eq!(registry.parse(&schema).await?.references().len(), 2);
     Ok(())
 }
 
-/// Gives sound and damaged data of each format to each way of reading a record, in a program that ignores the errors.
+/// Gives sound and damaged data of each format to each way of reading a record, in a program that
+/// ignores the errors.
 #[tokio::test]
 async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestResult {
     const WAYS: usize = 8;
     let cluster = cluster().await?;
     let registry = client(&cluster, &[])?;
-    let (avro_reader, json_reader) = (AvroDeserializer::new(&registry), JsonDeserializer::new(&registry));
+    let (avro_reader, json_reader) =
+        (AvroDeserializer::new(&registry), JsonDeserializer::new(&registry));
     let protobuf_reader = ProtobufDeserializer::new(&registry, "shop.Outer.Order");
     let can_read = async |record: &ShareRecord| match record.offset as usize % WAYS {
         0 => avro_reader.value::<Order>(record).await.is_ok(),
@@ -300,20 +354,25 @@ async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestRe
         _ => record.key_str().is_ok(),
     };
     let mut samples = vec![None, Some(vec![0xff].into()), Some(with_id(99, &[6]).into())];
-    let protobuf =
-        ProtobufSerializer::new(&registry, Schema::new(Format::Protobuf, PROTO), "shop.Outer.Order")?;
+    let protobuf = ProtobufSerializer::new(
+        &registry,
+        Schema::new(Format::Protobuf, PROTO),
+        "shop.Outer.Order",
+    )?;
     for sound in [
         write(&AvroSerializer::new(&registry, avro(""))?, "a", &ORDER).await?,
-        write(&JsonSerializer::new(&registry, Schema::new(Format::Json, "{}"))?, "j", &ORDER).await?,
+        write(&JsonSerializer::new(&registry, Schema::new(Format::Json, "{}"))?, "j", &ORDER)
+            .await?,
         write(&protobuf, "p", &ORDER).await?,
     ] {
-        samples.extend([sound.value.as_ref().map(|data| data.slice(..data.len() - 1)), sound.value]);
+        samples
+            .extend([sound.value.as_ref().map(|data| data.slice(..data.len() - 1)), sound.value]);
     }
     cluster.create_topic("t", 1, 1).await?;
     let producer = Producer::builder(cluster.bootstrap()).build()?;
-    let records = samples
-        .iter()
-        .flat_map(|data| [Record { key: data.as_deref(), value: data.as_deref(), ..Record::to("t") }; WAYS]);
+    let records = samples.iter().flat_map(|data| {
+        [Record { key: data.as_deref(), value: data.as_deref(), ..Record::to("t") }; WAYS]
+    });
     producer.send_all(records).await?.all().await?;
     let group = ConfigAlteration::new(ConfigResource::Group("g".to_owned()))
         .set("share.auto.offset.reset", "earliest");
@@ -335,7 +394,8 @@ async fn share_record_is_redelivered_exactly_if_it_could_not_be_read() -> TestRe
                 unreadable.push(record.offset);
             }
             if record.offset == end - 1 {
-                // The broker delivers the released records before a newer one, which therefore marks the end.
+                // The broker delivers the released records before a newer one, which therefore
+                // marks the end.
                 queue.commit().await?;
                 producer.send(Record::to("t")).await?.await?;
             }

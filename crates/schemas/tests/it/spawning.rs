@@ -1,4 +1,5 @@
-//! The futures of the public API can be passed to `tokio::spawn`. The compiler is the test, so no function here is ever called.
+//! The futures of the public API can be passed to `tokio::spawn`. The compiler is the test, so no
+//! function here is ever called.
 #![allow(dead_code, reason = "the functions only have to compile")]
 
 use milena::{BoxError, ConsumerRecord, Producer, Record, ShareRecord};

@@ -34,7 +34,9 @@ pub(crate) fn encode(schema: &ParsedSchema, json: &str) -> Result<Vec<u8>> {
 
 pub(crate) async fn decode(schema: &ParsedSchema, payload: &[u8]) -> Result<String> {
     let mut out = Vec::new();
-    JsonDecoder::local(schema.clone(), None)?.decode(&record(payload), Part::Value, &mut out).await?;
+    JsonDecoder::local(schema.clone(), None)?
+        .decode(&record(payload), Part::Value, &mut out)
+        .await?;
     Ok(String::from_utf8_lossy(&out).into_owned())
 }
 
@@ -54,7 +56,8 @@ pub(crate) struct ScriptedRegistry {
 }
 
 impl ScriptedRegistry {
-    /// `respond` gets the head and the body of each request, and returns status and body. Its thread ends with the process.
+    /// `respond` gets the head and the body of each request, and returns status and body. Its
+    /// thread ends with the process.
     pub(crate) fn start(respond: impl FnMut(&str) -> (u16, String) + Send + 'static) -> Self {
         Self::with_tls(None, respond)
     }
@@ -74,7 +77,10 @@ impl ScriptedRegistry {
                 respond(request)
             };
             for socket in listener.incoming().flatten() {
-                let _ = match tls.clone().map(|config| ServerConnection::new(config).expect("valid")) {
+                let _ = match tls
+                    .clone()
+                    .map(|config| ServerConnection::new(config).expect("valid"))
+                {
                     Some(connection) => serve(StreamOwned::new(connection, socket), &mut respond),
                     None => serve(socket, &mut respond),
                 };
@@ -88,10 +94,14 @@ impl ScriptedRegistry {
     }
 }
 
-fn serve(stream: impl Read + Write, respond: &mut impl FnMut(&str) -> (u16, String)) -> io::Result<()> {
+fn serve(
+    stream: impl Read + Write,
+    respond: &mut impl FnMut(&str) -> (u16, String),
+) -> io::Result<()> {
     let (mut stream, mut request) = (BufReader::new(stream), String::new());
     while stream.read_line(&mut request)? > 2 {}
-    let length = request.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
+    let length =
+        request.lines().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     stream.by_ref().take(length.unwrap_or(0)).read_to_string(&mut request)?;
     let (status, body) = respond(&request);
     let response = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len());

@@ -51,14 +51,16 @@ impl Assertion {
             Self::File(path) => read_token(path),
             Self::Signed(signer) => signer.sign(),
         }
-        .map_err(|error| error.context("cannot create the assertion (sasl.oauthbearer.assertion.*)"))
+        .map_err(|error| {
+            error.context("cannot create the assertion (sasl.oauthbearer.assertion.*)")
+        })
     }
 }
 
 impl AssertionSigner {
     fn sign(&self) -> Result<Secret> {
-        let key =
-            Pem::parse(SecretBytes::read(&self.key_file)?.expose())?.private_key(self.passphrase.as_ref())?;
+        let key = Pem::parse(SecretBytes::read(&self.key_file)?.expose())?
+            .private_key(self.passphrase.as_ref())?;
         let [mut header, mut claims] = self.read_template()?;
         header["alg"] = self.algorithm.as_str().into();
         header["typ"] = "JWT".into();
@@ -66,9 +68,11 @@ impl AssertionSigner {
             claims[name] = value.as_str().into();
         }
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        for (name, time) in
-            [("iat", now), ("exp", now + self.valid_for), ("nbf", now.saturating_sub(self.valid_since))]
-        {
+        for (name, time) in [
+            ("iat", now),
+            ("exp", now + self.valid_for),
+            ("nbf", now.saturating_sub(self.valid_since)),
+        ] {
             claims[name] = time.as_secs().into();
         }
         if self.has_id {
@@ -81,8 +85,10 @@ impl AssertionSigner {
     fn read_template(&self) -> Result<[Value; 2]> {
         let empty = || Value::Object(Map::new());
         let Some(path) = &self.template_file else { return Ok([empty(), empty()]) };
-        let template: Value = serde_json::from_slice(SecretBytes::read(path)?.expose()).unwrap_or_default();
-        let parts = ["header", "payload"].map(|name| template.get(name).cloned().unwrap_or_else(empty));
+        let template: Value =
+            serde_json::from_slice(SecretBytes::read(path)?.expose()).unwrap_or_default();
+        let parts =
+            ["header", "payload"].map(|name| template.get(name).cloned().unwrap_or_else(empty));
         if !template.is_object() || !parts.iter().all(Value::is_object) {
             bail!("`{}` is not JSON with the objects `header` and `payload`", path.display());
         }

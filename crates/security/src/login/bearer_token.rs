@@ -37,7 +37,8 @@ impl BearerToken {
     }
 }
 
-/// Returns a token with these claims in JSON and without a signature (`alg: none`). It proves nothing, so it is only for tests.
+/// Returns a token with these claims in JSON and without a signature (`alg: none`). It proves
+/// nothing, so it is only for tests.
 pub fn unsecured_jwt(claims: &dyn Display) -> Secret {
     let parts = [r#"{"alg":"none"}"#, &claims.to_string(), ""];
     Secret::new(parts.map(|part| BASE64_URL_SAFE_NO_PAD.encode(part)).join("."))

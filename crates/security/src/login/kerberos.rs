@@ -1,4 +1,5 @@
-//! GSSAPI with Kerberos 5 (RFC 4752), without libkrb5 and kinit. The realms and KDCs come from krb5.conf or `KRB5_CONFIG`.
+//! GSSAPI with Kerberos 5 (RFC 4752), without libkrb5 and kinit. The realms and KDCs come from
+//! krb5.conf or `KRB5_CONFIG`.
 //!
 //! Kafka: `KerberosLogin`.
 
@@ -7,7 +8,9 @@ use std::fmt::{self, Display};
 use std::time::SystemTime;
 
 use krb5::initiator::{GSS_C_INTEG_FLAG, GSS_C_MUTUAL_FLAG};
-use krb5::{CacheName, ClientError, Credentials, InitiatorContext, KdcClient, Keytab, Krb5Conf, Principal};
+use krb5::{
+    CacheName, ClientError, Credentials, InitiatorContext, KdcClient, Keytab, Krb5Conf, Principal,
+};
 
 use crate::error::{Result, SecurityError, bail};
 use crate::secret::SecretBytes;
@@ -40,7 +43,8 @@ impl KerberosLogin {
         Self { service, ..Self::default() }
     }
 
-    /// Starts a login at a broker, and returns the first token. Asks the KDC if there is no fresh ticket for the host.
+    /// Starts a login at a broker, and returns the first token. Asks the KDC if there is no fresh
+    /// ticket for the host.
     ///
     /// # Errors
     /// There is no ticket.
@@ -57,7 +61,8 @@ impl KerberosLogin {
                 // The old ticket is still valid.
                 Err(_) if self.tickets.contains_key(&host) => {}
                 Err(error) => {
-                    return Err(error.context(format_args!("no Kerberos ticket for {}/{host}", self.service)));
+                    return Err(error
+                        .context(format_args!("no Kerberos ticket for {}/{host}", self.service)));
                 }
             }
         }
@@ -68,25 +73,34 @@ impl KerberosLogin {
 
     fn request_ticket(&self, host: &str, now: i64) -> Result<Credentials> {
         let conf = Krb5Conf::load_default().map_err(failure)?;
-        let kdc_of = |client: &Principal| KdcClient::from_config(&conf, &client.realm).map_err(failure);
+        let kdc_of =
+            |client: &Principal| KdcClient::from_config(&conf, &client.realm).map_err(failure);
         let parse = |name: &str| match conf.default_realm() {
             Some(realm) if !name.contains('@') => Principal::parse_in_realm(name, realm),
             _ => Principal::parse(name),
         };
         let tgt = match (&self.keytab, self.principal.as_deref().map(parse).transpose()?) {
             (Some(path), Some(client)) => {
-                let keytab = Keytab::load(path).map_err(|error| failure(error).context(path.display()))?;
+                let keytab =
+                    Keytab::load(path).map_err(|error| failure(error).context(path.display()))?;
                 kdc_of(&client)?.login_with_keytab(&client, &keytab)?
             }
             (Some(_), None) => bail!("a keytab needs a principal"),
             (None, client) => self.cached_tgt(&conf, client.as_ref(), now)?,
         };
         let realm = conf.host_realm(host).unwrap_or(&tgt.client.realm);
-        Ok(kdc_of(&tgt.client)?
-            .service_ticket(&tgt, &Principal::new(NT_SRV_HST, [self.service.as_str(), host], realm))?)
+        Ok(kdc_of(&tgt.client)?.service_ticket(
+            &tgt,
+            &Principal::new(NT_SRV_HST, [self.service.as_str(), host], realm),
+        )?)
     }
 
-    fn cached_tgt(&self, conf: &Krb5Conf, client: Option<&Principal>, now: i64) -> Result<Credentials> {
+    fn cached_tgt(
+        &self,
+        conf: &Krb5Conf,
+        client: Option<&Principal>,
+        now: i64,
+    ) -> Result<Credentials> {
         let name = self
             .ticket_cache
             .as_ref()
@@ -94,10 +108,13 @@ impl KerberosLogin {
         let cache = name
             .and_then(|name| name.read())
             .map_err(|error| failure(error).context("cannot read the ticket cache"))?;
-        let is_own = client.is_none_or(|client| krb5::ccache::same_principal(client, &cache.principal));
+        let is_own =
+            client.is_none_or(|client| krb5::ccache::same_principal(client, &cache.principal));
         let tgt = cache.tgt(now).filter(|_| is_own);
         tgt.ok_or_else(|| {
-            failure("the ticket cache has no valid ticket of the principal: run kinit, or use a keytab")
+            failure(
+                "the ticket cache has no valid ticket of the principal: run kinit, or use a keytab",
+            )
         })
     }
 }
@@ -162,8 +179,9 @@ mod tests {
 
     #[test]
     fn security_27_errors_of_clocks_and_replays_are_retried() {
-        let is_retriable =
-            |code: &i32| SecurityError::from(ClientError::Kdc { code: *code, text: None }).is_retriable();
+        let is_retriable = |code: &i32| {
+            SecurityError::from(ClientError::Kdc { code: *code, text: None }).is_retriable()
+        };
         assert_eq!((0..100).filter(is_retriable).collect::<Vec<_>>(), [21, 33, 34]);
     }
 }

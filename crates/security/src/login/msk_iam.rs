@@ -33,7 +33,9 @@ impl AwsKeys {
     /// # Errors
     /// `now` is not a valid date.
     pub fn msk_token(&self, region: &str, now: SystemTime) -> Result<BearerToken> {
-        let Ok(time) = DateTime::from_system_time(now) else { bail!("the system's clock has no valid date") };
+        let Ok(time) = DateTime::from_system_time(now) else {
+            bail!("the system's clock has no valid date")
+        };
         let time = time.to_string().replace(['-', ':'], "");
         let scope_parts = [&time[.."YYYYMMDD".len()], region, "kafka-cluster", "aws4_request"];
         let (scope, host) = (scope_parts.join("/"), format!("kafka.{region}.amazonaws.com"));
@@ -48,18 +50,29 @@ impl AwsKeys {
             ("X-Amz-Expires", &lifetime),
         ];
         query.extend(
-            self.session_token.as_ref().map(|token| ("X-Amz-Security-Token", token.expose().as_str())),
+            self.session_token
+                .as_ref()
+                .map(|token| ("X-Amz-Security-Token", token.expose().as_str())),
         );
         query.push(("X-Amz-SignedHeaders", "host"));
 
         let no_body = hex(&Sha256.digest(b""));
         let request = Secret::new(
-            ["GET\n/\n", encode_form(&query).expose(), "\nhost:", &host, "\n\nhost\n", no_body.expose()]
-                .concat(),
+            [
+                "GET\n/\n",
+                encode_form(&query).expose(),
+                "\nhost:",
+                &host,
+                "\n\nhost\n",
+                no_body.expose(),
+            ]
+            .concat(),
         );
-        let signed = [ALGORITHM, &time, &scope, hex(&Sha256.digest(request.as_ref())).expose()].join("\n");
+        let signed =
+            [ALGORITHM, &time, &scope, hex(&Sha256.digest(request.as_ref())).expose()].join("\n");
         let key = SecretBytes::new([b"AWS4", self.secret_access_key.as_ref()].concat());
-        let key = scope_parts.iter().fold(key, |key, part| Sha256.hmac(key.expose(), part.as_bytes()));
+        let key =
+            scope_parts.iter().fold(key, |key, part| Sha256.hmac(key.expose(), part.as_bytes()));
         let signature = hex(&Sha256.hmac(key.expose(), signed.as_bytes()));
 
         query.extend([("X-Amz-Signature", signature.expose().as_str()), ("User-Agent", "milena")]);
@@ -69,7 +82,8 @@ impl AwsKeys {
     }
 }
 
-/// Returns the region in the host name of an MSK broker, such as `b-1.name.c2.kafka.eu-west-1.amazonaws.com`.
+/// Returns the region in the host name of an MSK broker, such as
+/// `b-1.name.c2.kafka.eu-west-1.amazonaws.com`.
 pub fn region_of_broker(host: &str) -> Option<&str> {
     let (rest, region) = host.split_once(".amazonaws.com")?.0.rsplit_once('.')?;
     (rest.ends_with(".kafka") || rest.ends_with(".kafka-serverless")).then_some(region)
@@ -109,8 +123,14 @@ mod tests {
 
     #[test]
     fn security_26_region_is_found_in_the_host_name() {
-        assert_eq!(region_of_broker("b-1.a.c2.kafka.eu-west-1.amazonaws.com:9098"), Some("eu-west-1"));
-        assert_eq!(region_of_broker("boot-a.c1.kafka-serverless.us-east-2.amazonaws.com"), Some("us-east-2"));
+        assert_eq!(
+            region_of_broker("b-1.a.c2.kafka.eu-west-1.amazonaws.com:9098"),
+            Some("eu-west-1")
+        );
+        assert_eq!(
+            region_of_broker("boot-a.c1.kafka-serverless.us-east-2.amazonaws.com"),
+            Some("us-east-2")
+        );
         assert_eq!(region_of_broker("a.eu-west-1.elb.amazonaws.com"), None);
     }
 }

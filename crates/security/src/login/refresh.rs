@@ -31,7 +31,8 @@ impl Default for RefreshPolicy {
 impl RefreshPolicy {
     /// Returns the time from now to the refresh of a new token. `random` is between 0 and 1.
     pub fn refresh_after(&self, lifetime: Duration, random: f64) -> Duration {
-        let in_window = lifetime.mul_f64((self.window_factor + self.window_jitter * random).min(1.0));
+        let in_window =
+            lifetime.mul_f64((self.window_factor + self.window_jitter * random).min(1.0));
         match lifetime.checked_sub(self.buffer) {
             Some(latest) if self.min_period <= latest => in_window.clamp(self.min_period, latest),
             _ => in_window,
@@ -46,7 +47,8 @@ mod tests {
     #[test]
     fn security_22_refresh_keeps_window_period_and_buffer() {
         let after = |policy: RefreshPolicy, lifetime| {
-            [0.0, 1.0].map(|random| policy.refresh_after(Duration::from_secs(lifetime), random).as_secs())
+            [0.0, 1.0]
+                .map(|random| policy.refresh_after(Duration::from_secs(lifetime), random).as_secs())
         };
         let default = RefreshPolicy::default();
         assert_eq!(after(default, 3600), [2880, 3060]);

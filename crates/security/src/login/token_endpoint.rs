@@ -32,11 +32,13 @@ impl BearerToken {
             start.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
         };
         let now = SystemTime::now();
-        let claimed =
-            jwt::unverified_claims(&value).and_then(|claims| after(SystemTime::UNIX_EPOCH, &claims["exp"]));
+        let claimed = jwt::unverified_claims(&value)
+            .and_then(|claims| after(SystemTime::UNIX_EPOCH, &claims["exp"]));
         Self {
             value,
-            expires_at: claimed.or_else(|| after(now, expires_in)).unwrap_or(now + DEFAULT_LIFETIME),
+            expires_at: claimed
+                .or_else(|| after(now, expires_in))
+                .unwrap_or(now + DEFAULT_LIFETIME),
         }
     }
 }
@@ -74,11 +76,14 @@ impl TokenEndpoint {
     /// Sends one request for a token.
     ///
     /// # Errors
-    /// The endpoint cannot be reached or refuses. [`SecurityError::is_retriable`] follows Kafka's list of status codes.
+    /// The endpoint cannot be reached or refuses. [`SecurityError::is_retriable`] follows Kafka's
+    /// list of status codes.
     pub fn fetch(&self) -> Result<BearerToken> {
         let secret = match &self.grant {
             Grant::ClientSecret { secret, .. } => secret.clone(),
-            Grant::ClientAssertion(assertion, _) | Grant::JwtBearer(assertion) => assertion.create()?,
+            Grant::ClientAssertion(assertion, _) | Grant::JwtBearer(assertion) => {
+                assertion.create()?
+            }
         };
         let mut form = vec![("grant_type", "client_credentials")];
         let mut authorization = None;
@@ -103,22 +108,28 @@ impl TokenEndpoint {
         }
         form.extend(self.scope.as_deref().map(|scope| ("scope", scope)));
         let response = self.http.post_form(&form, authorization.as_ref())?;
-        let encoded = authorization.as_ref().and_then(|value| value.expose().strip_prefix("Basic "));
+        let encoded =
+            authorization.as_ref().and_then(|value| value.expose().strip_prefix("Basic "));
         let secrets: Vec<_> = encoded.into_iter().chain([secret.expose().as_str()]).collect();
-        token_in(&response, &secrets)
-            .map_err(|error| error.context(format_args!("the token endpoint at {}", self.http.authority())))
+        token_in(&response, &secrets).map_err(|error| {
+            error.context(format_args!("the token endpoint at {}", self.http.authority()))
+        })
     }
 }
 
 fn basic(id: &str, secret: &Secret, is_url_encoded: bool) -> Secret {
-    let [id, secret] =
-        [id, secret.expose()].map(|part| if is_url_encoded { url_encode(part) } else { part.into() });
+    let [id, secret] = [id, secret.expose()]
+        .map(|part| if is_url_encoded { url_encode(part) } else { part.into() });
     let pair = Secret::new([id.as_ref(), b":", secret.as_ref()].concat());
     Secret::new(["Basic ", Secret::new(BASE64_STANDARD.encode(pair)).expose()].concat())
 }
 
-/// Extracts the token from the endpoint's response. `secrets` are removed from the endpoint's error text.
-fn token_in(HttpResponse { status, body, .. }: &HttpResponse, secrets: &[&str]) -> Result<BearerToken> {
+/// Extracts the token from the endpoint's response. `secrets` are removed from the endpoint's error
+/// text.
+fn token_in(
+    HttpResponse { status, body, .. }: &HttpResponse,
+    secrets: &[&str],
+) -> Result<BearerToken> {
     let mut json: Value = serde_json::from_slice(body.expose()).unwrap_or_default();
     let [access_token, id_token, _refresh_token, error, description] =
         ["access_token", "id_token", "refresh_token", "error", "error_description"].map(|name| {
@@ -129,11 +140,17 @@ fn token_in(HttpResponse { status, body, .. }: &HttpResponse, secrets: &[&str]) 
         });
     if !matches!(status, 200 | 201) {
         let details = [error, description].into_iter().flatten();
-        let hide = |text: Secret, secret: &&str| Secret::new(text.expose().replace(secret, "[hidden]"));
-        let details = details.map(|text| format!(": {:.300}", secrets.iter().fold(text, hide).expose()));
+        let hide =
+            |text: Secret, secret: &&str| Secret::new(text.expose().replace(secret, "[hidden]"));
+        let details =
+            details.map(|text| format!(": {:.300}", secrets.iter().fold(text, hide).expose()));
         let text = format!("HTTP {status}{}", details.collect::<String>());
         let is_final = matches!(status, 400..=407 | 409..=415 | 501 | 505);
-        return Err(if is_final { SecurityError::new(text) } else { SecurityError::retriable(text) });
+        return Err(if is_final {
+            SecurityError::new(text)
+        } else {
+            SecurityError::retriable(text)
+        });
     }
     let Some(token) = access_token.or(id_token) else {
         bail!("the response is not JSON with an `access_token`")
@@ -164,15 +181,18 @@ mod tests {
 
     #[test]
     fn security_32_secret_in_an_endpoint_error_is_hidden() {
-        let error =
-            respond(401, &json!({ "error": "Basic aTpzM2NyZXQ=", "error_description": "s3cret is old" }));
+        let error = respond(
+            401,
+            &json!({ "error": "Basic aTpzM2NyZXQ=", "error_description": "s3cret is old" }),
+        );
         assert_eq!(error.unwrap_err().to_string(), "HTTP 401: Basic [hidden]: [hidden] is old");
     }
 
     #[test]
     fn unsecured_token_has_any_user_name() {
         let user = "a\"b\\c\nž";
-        let claims = jwt::unverified_claims(&BearerToken::unsecured(user, Duration::ZERO).value).unwrap();
+        let claims =
+            jwt::unverified_claims(&BearerToken::unsecured(user, Duration::ZERO).value).unwrap();
         assert_eq!(claims["sub"], user);
     }
 
@@ -180,7 +200,9 @@ mod tests {
     fn expiry_comes_from_the_jwt_or_else_from_the_response() {
         let jwt = unsecured_jwt(&json!({ "exp": 77 }));
         let expiry = |token: &str| {
-            respond(200, &json!({ "access_token": token, "expires_in": "9000" })).unwrap().expires_at
+            respond(200, &json!({ "access_token": token, "expires_in": "9000" }))
+                .unwrap()
+                .expires_at
         };
         assert_eq!(expiry(jwt.expose()), SystemTime::UNIX_EPOCH + Duration::from_secs(77));
         assert!(expiry("opaque") > SystemTime::now() + Duration::from_secs(8000));

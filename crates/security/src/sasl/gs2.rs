@@ -3,7 +3,8 @@
 /// Returns the authorization id, which is empty if there is none, and the text after the header.
 pub(super) fn split_header(message: &str) -> Option<(String, &str)> {
     let (authzid, rest) = message.strip_prefix(['n', 'y'])?.strip_prefix(',')?.split_once(',')?;
-    let authzid = if authzid.is_empty() { String::new() } else { unescape(authzid.strip_prefix("a=")?)? };
+    let authzid =
+        if authzid.is_empty() { String::new() } else { unescape(authzid.strip_prefix("a=")?)? };
     Some((authzid, rest))
 }
 

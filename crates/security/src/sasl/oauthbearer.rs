@@ -31,7 +31,8 @@ impl InitialResponse {
         let parse = || {
             let (authzid, rest) = gs2::split_header(str::from_utf8(message).ok()?)?;
             let pairs = rest.strip_prefix('\x01')?.strip_suffix("\x01\x01")?.split('\x01');
-            let mut pairs: BTreeMap<_, _> = pairs.map(|pair| pair.split_once('=')).collect::<Option<_>>()?;
+            let mut pairs: BTreeMap<_, _> =
+                pairs.map(|pair| pair.split_once('=')).collect::<Option<_>>()?;
             let (scheme, token) = pairs.remove("auth")?.split_once(' ')?;
             let extensions =
                 pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
@@ -41,7 +42,8 @@ impl InitialResponse {
                 extensions,
             })
         };
-        let response = parse().ok_or_else(|| SecurityError::new("invalid first message of OAUTHBEARER"))?;
+        let response =
+            parse().ok_or_else(|| SecurityError::new("invalid first message of OAUTHBEARER"))?;
         response.validate().map(|()| response)
     }
 
@@ -85,7 +87,8 @@ pub fn validate_extensions(extensions: &BTreeMap<String, String>) -> Result<()> 
     Ok(())
 }
 
-/// Returns the status in the JSON error of a server, such as `invalid_token`. It is only for an error text, so the JSON is not parsed.
+/// Returns the status in the JSON error of a server, such as `invalid_token`. It is only for an
+/// error text, so the JSON is not parsed.
 pub fn error_status(challenge: &[u8]) -> Option<&str> {
     str::from_utf8(challenge).ok()?.split_once(r#""status""#)?.1.split('"').nth(1)
 }

@@ -21,9 +21,11 @@ impl PlainMessage {
     /// The message has another form, or the user or the password is empty.
     pub fn parse(message: &[u8]) -> Result<Self> {
         match str::from_utf8(message).unwrap_or_default().splitn(4, '\0').collect::<Vec<_>>()[..] {
-            [authzid, user, password] if !user.is_empty() && !password.is_empty() => {
-                Ok(Self { authzid: authzid.to_owned(), user: user.to_owned(), password: password.into() })
-            }
+            [authzid, user, password] if !user.is_empty() && !password.is_empty() => Ok(Self {
+                authzid: authzid.to_owned(),
+                user: user.to_owned(),
+                password: password.into(),
+            }),
             _ => bail!("invalid PLAIN message: expected NUL, a user, NUL and a password in UTF-8"),
         }
     }

@@ -13,8 +13,8 @@ use crate::error::{Result, SecurityError, bail};
 use crate::hash::{Hash, random_bytes};
 use crate::secret::{Secret, SecretBytes};
 
-/// The iteration counts that a client accepts. With fewer, a fake broker could guess the password quickly. With more, it could keep a
-/// thread busy.
+/// The iteration counts that a client accepts. With fewer, a fake broker could guess the password
+/// quickly. With more, it could keep a thread busy.
 const ITERATIONS: RangeInclusive<u32> = 4096..=1_000_000;
 /// Marks the login with a delegation token (KIP-48).
 const TOKEN_EXTENSION: &str = "tokenauth=true";
@@ -29,7 +29,8 @@ pub fn random_salt() -> Vec<u8> {
     salt_from(random_bytes())
 }
 
-/// Writes 130 bits in base 36, like Kafka's tools. So the form of a salt does not reveal whether its user exists.
+/// Writes 130 bits in base 36, like Kafka's tools. So the form of a salt does not reveal whether
+/// its user exists.
 pub fn salt_from(mut number: [u8; 17]) -> Vec<u8> {
     number[0] &= 0b11;
     let mut salt = Vec::new();
@@ -192,7 +193,8 @@ fn parse<T>(name: &str, message: &[u8], read: impl FnOnce(&str) -> Option<T>) ->
 
 fn nonce(field: &str) -> Option<String> {
     let nonce = field.strip_prefix("r=")?;
-    (!nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic())).then(|| nonce.to_owned())
+    (!nonce.is_empty() && nonce.bytes().all(|byte| byte.is_ascii_graphic()))
+        .then(|| nonce.to_owned())
 }
 
 fn decode(field: &str, prefix: &str) -> Option<Vec<u8>> {
@@ -208,7 +210,8 @@ pub struct ScramClient {
 }
 
 impl ScramClient {
-    /// Starts a login. `nonce` must be new and random. `is_token` marks `user` as the id of a delegation token.
+    /// Starts a login. `nonce` must be new and random. `is_token` marks `user` as the id of a
+    /// delegation token.
     pub fn new(hash: Hash, user: &str, is_token: bool, nonce: String) -> Self {
         let extension = if is_token { format!(",{TOKEN_EXTENSION}") } else { String::new() };
         Self { hash, first_bare: format!("n={},r={nonce}{extension}", gs2::escape(user)), nonce }
@@ -233,16 +236,20 @@ impl ScramClient {
         }
         if !ITERATIONS.contains(&iterations) {
             let (min, max) = ITERATIONS.into_inner();
-            bail!("the broker asks for {iterations} SCRAM iterations: only {min} to {max} are safe");
+            bail!(
+                "the broker asks for {iterations} SCRAM iterations: only {min} to {max} are safe"
+            );
         }
         // `biws` is the header `n,,` in Base64.
         let without_proof = format!("c=biws,r={nonce}");
-        let auth_message = [self.first_bare.as_bytes(), message, without_proof.as_bytes()].join(&b',');
+        let auth_message =
+            [self.first_bare.as_bytes(), message, without_proof.as_bytes()].join(&b',');
         Ok(ScramChallenge { salt, iterations, hash: self.hash, without_proof, auth_message })
     }
 }
 
-/// The client's side of one login, after the server's first message. The caller derives the [`ScramKeys`].
+/// The client's side of one login, after the server's first message. The caller derives the
+/// [`ScramKeys`].
 #[derive(Debug)]
 pub struct ScramChallenge {
     /// The salt for the keys.
@@ -258,7 +265,8 @@ impl ScramChallenge {
     /// Returns the message with the client's proof.
     pub fn final_message(&self, keys: &ScramKeys) -> SecretBytes {
         let signature = self.hash.hmac(keys.stored_key.expose(), &self.auth_message);
-        let proof = Secret::new(BASE64_STANDARD.encode(xor(keys.client_key.expose(), signature.expose())));
+        let proof =
+            Secret::new(BASE64_STANDARD.encode(xor(keys.client_key.expose(), signature.expose())));
         [self.without_proof.as_bytes(), b",p=", proof.as_ref()].concat().into()
     }
 
@@ -267,14 +275,16 @@ impl ScramChallenge {
     /// # Errors
     /// The server's final message is an error, or has no valid signature.
     pub fn verify_server_final(&self, keys: &ScramKeys, message: &[u8]) -> Result<()> {
-        let field = parse("server-final", message, |text| text.split(',').next().map(str::to_owned))?;
+        let field =
+            parse("server-final", message, |text| text.split(',').next().map(str::to_owned))?;
         if let Some(error) = field.strip_prefix("e=") {
             bail!("the broker reports the SCRAM error `{error:.100}`");
         }
         let expected = self.hash.hmac(keys.server_key.expose(), &self.auth_message);
         if decode(&field, "v=").map(SecretBytes::new) != Some(expected) {
             bail!(
-                "the broker's SCRAM signature is missing or wrong: it has not proved that it knows the user"
+                "the broker's SCRAM signature is missing or wrong: it has not proved that it \
+                 knows the user"
             );
         }
         Ok(())

@@ -23,7 +23,11 @@ impl Algorithms {
         WebPkiSupportedAlgorithms { all: self.all.leak(), mapping: self.schemes.leak() }
     }
 
-    pub(super) fn find(&self, key: AlgorithmIdentifier, signature: AlgorithmIdentifier) -> Option<Algorithm> {
+    pub(super) fn find(
+        &self,
+        key: AlgorithmIdentifier,
+        signature: AlgorithmIdentifier,
+    ) -> Option<Algorithm> {
         self.all
             .iter()
             .copied()

@@ -1,7 +1,8 @@
 //! [`CertificateFields`]: the few fields of an X.509 certificate (RFC 5280) that rustls does not show.
 //!
-//! rustls checks chains and signatures, and `x509-parser` decodes. Like Java, that crate accepts what real CAs issue against the
-//! standard's advice, such as negative or long serial numbers, and it keeps the bytes of names and keys, which webpki compares.
+//! rustls checks chains and signatures, and `x509-parser` decodes. Like Java, that crate accepts
+//! what real CAs issue against the standard's advice, such as negative or long serial numbers, and
+//! it keeps the bytes of names and keys, which webpki compares.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +13,9 @@ use rustls::pki_types::UnixTime;
 use x509_parser::asn1_rs::{self, Any, FromDer, Oid};
 use x509_parser::certificate::{TbsCertificate, X509CertificateParser};
 use x509_parser::error::X509Error;
-use x509_parser::extensions::{BasicConstraints, GeneralName, KeyUsage, NSCertType, SubjectAlternativeName};
+use x509_parser::extensions::{
+    BasicConstraints, GeneralName, KeyUsage, NSCertType, SubjectAlternativeName,
+};
 use x509_parser::nom::Parser;
 use x509_parser::oid_registry::{
     OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_CERT_TYPE, OID_X509_EXT_KEY_USAGE,
@@ -62,7 +65,8 @@ pub struct NameAttribute<'a> {
 impl<'a> CertificateFields<'a> {
     /// Returns `None` if the bytes are not a certificate in DER.
     pub fn parse(certificate: &'a [u8]) -> Option<Self> {
-        // A peer that is not authenticated yet chooses these bytes, so only the extensions that we need are decoded, when we need them.
+        // A peer that is not authenticated yet chooses these bytes, so only the extensions that we
+        // need are decoded, when we need them.
         let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
         let Ok(([], certificate)) = parser.parse(certificate) else { return None };
         let signed_part = certificate.tbs_certificate;
@@ -87,28 +91,34 @@ impl<'a> CertificateFields<'a> {
         Some([unix_time(validity.not_before)?, unix_time(validity.not_after)?])
     }
 
-    /// Returns the parts of the subject in the order of their encoding. A part usually has one attribute.
+    /// Returns the parts of the subject in the order of their encoding. A part usually has one
+    /// attribute.
     pub fn subject(&self) -> Option<Vec<Vec<NameAttribute<'a>>>> {
         self.subject_name.parts()
     }
 
     /// Returns the first CN of the subject, if it has one.
     pub fn common_name(&self) -> Option<String> {
-        let name = self.subject()?.into_iter().flatten().find(|attribute| attribute.oid == COMMON_NAME)?;
+        let name =
+            self.subject()?.into_iter().flatten().find(|attribute| attribute.oid == COMMON_NAME)?;
         name.any_text()
     }
 
     /// Whether it has basicConstraints with `CA:TRUE`.
     pub fn is_ca(&self) -> Option<bool> {
-        let constraints = self.extension::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS).ok()?;
+        let constraints =
+            self.extension::<BasicConstraints>(&OID_X509_EXT_BASIC_CONSTRAINTS).ok()?;
         Some(constraints.is_some_and(|constraints| constraints.ca))
     }
 
     /// Whether it has a subjectAltName with a host name, even with one that is not valid text.
     pub fn has_dns_name(&self) -> Option<bool> {
-        let names = self.extension::<SubjectAlternativeName<'_>>(&OID_X509_EXT_SUBJECT_ALT_NAME).ok()?;
+        let names =
+            self.extension::<SubjectAlternativeName<'_>>(&OID_X509_EXT_SUBJECT_ALT_NAME).ok()?;
         let mut names = names.iter().flat_map(|names| &names.general_names);
-        Some(names.any(|name| matches!(name, GeneralName::DNSName(_) | GeneralName::Invalid(DNS_NAME, _))))
+        Some(names.any(|name| {
+            matches!(name, GeneralName::DNSName(_) | GeneralName::Invalid(DNS_NAME, _))
+        }))
     }
 
     /// Whether it is signed with this algorithm, which is the content of an AlgorithmIdentifier.
@@ -126,16 +136,23 @@ impl<'a> CertificateFields<'a> {
 
     /// Whether it has `CA:TRUE`, and no keyUsage or one with keyCertSign.
     pub(super) fn can_sign_certificates(&self) -> bool {
-        self.is_ca() == Some(true) && self.allows_usage(&OID_X509_EXT_KEY_USAGE, KeyUsage::key_cert_sign)
+        self.is_ca() == Some(true)
+            && self.allows_usage(&OID_X509_EXT_KEY_USAGE, KeyUsage::key_cert_sign)
     }
 
-    /// Whether it has no nsCertType, which is the predecessor of extendedKeyUsage, or one with this role.
+    /// Whether it has no nsCertType, which is the predecessor of extendedKeyUsage, or one with this
+    /// role.
     pub(super) fn has_type_for(&self, role: PeerRole) -> bool {
-        let has_bit = if role == PeerRole::Server { NSCertType::ssl_server } else { NSCertType::ssl_client };
+        let has_bit =
+            if role == PeerRole::Server { NSCertType::ssl_server } else { NSCertType::ssl_client };
         self.allows_usage(&OID_X509_EXT_CERT_TYPE, has_bit)
     }
 
-    fn allows_usage<T: FromDer<'a, X509Error>>(&self, oid: &Oid<'_>, has_bit: fn(&T) -> bool) -> bool {
+    fn allows_usage<T: FromDer<'a, X509Error>>(
+        &self,
+        oid: &Oid<'_>,
+        has_bit: fn(&T) -> bool,
+    ) -> bool {
         match self.extension(oid) {
             Ok(Some(usage)) => has_bit(&usage),
             Ok(None) => true,
@@ -143,7 +160,8 @@ impl<'a> CertificateFields<'a> {
         }
     }
 
-    /// Decodes an extension. Returns `None` if it is missing, and an error if it is damaged or repeated.
+    /// Decodes an extension. Returns `None` if it is missing, and an error if it is damaged or
+    /// repeated.
     fn extension<T: FromDer<'a, X509Error>>(&self, oid: &Oid<'_>) -> Result<Option<T>, X509Error> {
         let Some(extension) = self.signed_part.get_extension_unique(oid)? else { return Ok(None) };
         match T::from_der(extension.value)? {
@@ -158,8 +176,9 @@ impl<'a> CertificateFields<'a> {
 pub(super) struct DistinguishedName<'a>(pub(super) &'a [u8]);
 
 impl<'a> DistinguishedName<'a> {
-    /// `X509Name` of x509-parser is not used here, because it silently ends at the first damaged part. A subject becomes a user name, and
-    /// `CN=admin` with a damaged part after it must not become the user `CN=admin`.
+    /// `X509Name` of x509-parser is not used here, because it silently ends at the first damaged
+    /// part. A subject becomes a user name, and `CN=admin` with a damaged part after it must not
+    /// become the user `CN=admin`.
     fn parts(self) -> Option<Vec<Vec<NameAttribute<'a>>>> {
         let attribute = |pair| match items(pair, Tag::Sequence)?[..] {
             [oid, value] => Some(NameAttribute { oid: oid.decode_as().ok()?, value }),
@@ -182,12 +201,14 @@ impl<'a> DistinguishedName<'a> {
     }
 }
 
-/// Shows the CN, or else the last attribute. A peer chooses the text, so it is shortened and escaped.
+/// Shows the CN, or else the last attribute. A peer chooses the text, so it is shortened and
+/// escaped.
 impl fmt::Display for DistinguishedName<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const LONGEST_COMMON_NAME: usize = 64;
         let attributes = self.parts().unwrap_or_default().concat();
-        let shown = attributes.iter().find(|attribute| attribute.oid == COMMON_NAME).or(attributes.last());
+        let shown =
+            attributes.iter().find(|attribute| attribute.oid == COMMON_NAME).or(attributes.last());
         let text = shown.and_then(NameAttribute::any_text).unwrap_or_default();
         write!(f, "`{}`", text[..text.floor_char_boundary(LONGEST_COMMON_NAME)].escape_debug())
     }
@@ -198,7 +219,8 @@ impl<'a> NameAttribute<'a> {
     pub fn text(&self) -> Option<&'a str> {
         let is_valid = match self.value.tag() {
             Tag::Utf8String => true,
-            // Java does not enforce the alphabets of these types, and an ACL for `CN=svc_a` must apply whichever of them the CA has chosen.
+            // Java does not enforce the alphabets of these types, and an ACL for `CN=svc_a` must
+            // apply whichever of them the CA has chosen.
             Tag::PrintableString | Tag::Ia5String | Tag::TeletexString | Tag::GeneralString => {
                 self.value.value().is_ascii()
             }
@@ -209,6 +231,8 @@ impl<'a> NameAttribute<'a> {
 
     /// Like [`text`](Self::text), and also for UTF-16.
     fn any_text(&self) -> Option<String> {
-        self.text().map(str::to_owned).or_else(|| Some(self.value.decode_as::<BmpString>().ok()?.to_string()))
+        self.text()
+            .map(str::to_owned)
+            .or_else(|| Some(self.value.decode_as::<BmpString>().ok()?.to_string()))
     }
 }

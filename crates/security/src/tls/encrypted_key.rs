@@ -10,7 +10,8 @@ use crate::secret::Secret;
 
 /// The limit for the iterations of one file. It is far above the 600,000 that OWASP recommends.
 pub(super) const MAX_COST: u64 = 10_000_000;
-/// The limit for the product of scrypt's N, r and p. It allows 256 MiB of memory; OpenSSL allows 32 MiB.
+/// The limit for the product of scrypt's N, r and p. It allows 256 MiB of memory; OpenSSL allows
+/// 32 MiB.
 const MAX_SCRYPT_COST: u64 = 1 << 21;
 
 pub(super) fn decrypt(der: &[u8], password: Option<&Secret>) -> Result<PrivateKeyDer<'static>> {
@@ -32,13 +33,17 @@ pub(super) fn decrypt(der: &[u8], password: Option<&Secret>) -> Result<PrivateKe
     }
 }
 
-/// Returns the cost in iterations, or `None` if the decryption would panic, run out of memory, or take hours.
+/// Returns the cost in iterations, or `None` if the decryption would panic, run out of memory, or
+/// take hours.
 pub(super) fn cost_of(kdf: &Kdf) -> Option<u64> {
     match kdf {
         Kdf::Pbkdf2(pbkdf2) => Some(pbkdf2.iteration_count.into()).filter(|cost| *cost <= MAX_COST),
         Kdf::Scrypt(scrypt) => {
             let blocks = u64::from(scrypt.block_size) * u64::from(scrypt.parallelization);
-            scrypt.cost_parameter.checked_mul(blocks).filter(|cost| (1..=MAX_SCRYPT_COST).contains(cost))
+            scrypt
+                .cost_parameter
+                .checked_mul(blocks)
+                .filter(|cost| (1..=MAX_SCRYPT_COST).contains(cost))
         }
         _ => None,
     }

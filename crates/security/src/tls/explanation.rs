@@ -1,4 +1,5 @@
-//! The texts of TLS errors: what is wrong with which certificate, and the remedy (behaviour security_60).
+//! The texts of TLS errors: what is wrong with which certificate, and the remedy (behaviour
+//! security_60).
 
 use std::io;
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use der::DateTime;
 use der::asn1::{BitStringRef, ObjectIdentifier, UintRef};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{TrustAnchor, UnixTime, alg_id};
-use rustls::{AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, PeerMisbehaved};
+use rustls::{
+    AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, PeerMisbehaved,
+};
 
 use super::asn1::{sequence, split};
 use super::certificate::{CertificateFields, DistinguishedName, PeerRole};
@@ -48,11 +51,14 @@ pub fn explain(error: &io::Error) -> Option<SecurityError> {
         Error::InvalidCertificate(error) => {
             format!("the server's certificate is refused: {}", explain_certificate(error))
         }
-        Error::AlertReceived(alert) => format!("the server {} (TLS alert {alert:?})", explain_alert(*alert)),
-        // The key must be RSA-PSS, because that is the only kind that the client offers and rustls cannot use with TLS 1.2.
+        Error::AlertReceived(alert) => {
+            format!("the server {} (TLS alert {alert:?})", explain_alert(*alert))
+        }
+        // The key must be RSA-PSS, because that is the only kind that the client offers and rustls
+        // cannot use with TLS 1.2.
         Error::PeerMisbehaved(PeerMisbehaved::SignedKxWithWrongAlgorithm) => format!(
-            "the server's key does not fit TLS 1.2, probably because it is RSA-PSS: enable TLSv1.3 on both sides, or give the \
-             server a key that is {SUPPORTED_KEYS}"
+            "the server's key does not fit TLS 1.2, probably because it is RSA-PSS: enable \
+             TLSv1.3 on both sides, or give the server a key that is {SUPPORTED_KEYS}"
         ),
         error => format!("TLS error: {error}"),
     }))
@@ -65,16 +71,23 @@ pub fn explain_to_server(error: &io::Error) -> String {
             format!("the client's certificate is refused: {}", explain_certificate(error))
         }
         Some(Error::NoCertificatesPresented) => {
-            "the client sent no certificate: it needs one from a CA in ssl.truststore.location".to_owned()
+            "the client sent no certificate: it needs one from a CA in ssl.truststore.location"
+                .to_owned()
         }
         Some(Error::PeerIncompatible(
             PeerIncompatible::NoSignatureSchemesInCommon | PeerIncompatible::NoCipherSuitesInCommon,
-        )) => "the client offers nothing that fits ssl.cipher.suites and the key in ssl.keystore.location: an RSA-PSS key \
-               needs TLS 1.3, and RSA or P-256 works with all clients"
+        )) => "the client offers nothing that fits ssl.cipher.suites and the key in \
+            ssl.keystore.location: an RSA-PSS key needs TLS 1.3, and RSA or P-256 works with all \
+            clients"
             .to_owned(),
         Some(Error::AlertReceived(
-            alert @ (AlertDescription::BadCertificate | AlertDescription::CertificateUnknown | AlertDescription::UnknownCA),
-        )) => format!("the client refuses the broker's certificate, and its own log has the reason (TLS alert {alert:?})"),
+            alert @ (AlertDescription::BadCertificate
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::UnknownCA),
+        )) => format!(
+            "the client refuses the broker's certificate, and its own log has the reason (TLS \
+            alert {alert:?})"
+        ),
         _ => error.to_string(),
     }
 }
@@ -84,14 +97,16 @@ fn explain_alert(alert: AlertDescription) -> String {
 
     match alert {
         Alert::CertificateExpired => "reports that the client certificate has expired".to_owned(),
-        // The client withholds its certificate unless the server lists its CA. So "certificate required" can also mean "wrong CA".
+        // The client withholds its certificate unless the server lists its CA. So "certificate
+        // required" can also mean "wrong CA".
         Alert::CertificateRequired
         | Alert::BadCertificate
         | Alert::CertificateUnknown
         | Alert::UnknownCA
         | Alert::UnsupportedCertificate
         | Alert::DecryptError => {
-            "requires a client certificate that it trusts: set ssl.keystore.location to one from a CA in the server's trust store"
+            "requires a client certificate that it trusts: set ssl.keystore.location to one from \
+             a CA in the server's trust store"
                 .to_owned()
         }
         Alert::HandshakeFailure | Alert::InsufficientSecurity => format!(
@@ -106,10 +121,12 @@ fn explain_alert(alert: AlertDescription) -> String {
 fn explain_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::UnknownIssuer => {
-            "no trusted CA has signed it: add its CA to the trust store (ssl.truststore.location)".to_owned()
+            "no trusted CA has signed it: add its CA to the trust store (ssl.truststore.location)"
+                .to_owned()
         }
         CertificateError::BadSignature => {
-            "a signature is wrong: check that the certificate matches its private key and was issued by the CA in the trust store"
+            "a signature is wrong: check that the certificate matches its private key and was \
+             issued by the CA in the trust store"
                 .to_owned()
         }
         CertificateError::BadEncoding => "it is damaged: issue it again".to_owned(),
@@ -120,7 +137,8 @@ fn explain_certificate(error: &CertificateError) -> String {
             format!("it is not valid before {}: check the clocks", date(*not_before))
         }
         CertificateError::NotValidForNameContext { expected, presented } => format!(
-            "the name `{}` does not match its names [{}]: connect to one of them, or add the name to its subjectAltName",
+            "the name `{}` does not match its names [{}]: connect to one of them, or add the name \
+             to its subjectAltName",
             expected.to_str(),
             presented.join(", "),
         ),
@@ -146,63 +164,81 @@ impl RefusedChain<'_> {
         let own_dates = self.own.validity();
         refusal(match *error {
             Reason::CertExpired { time, not_after } => {
-                let Some(ca) = self.ca_with_date(not_after).filter(|_| own_dates.is_some_and(|own| time <= own[1]))
+                let Some(ca) = self
+                    .ca_with_date(not_after)
+                    .filter(|_| own_dates.is_some_and(|own| time <= own[1]))
                 else {
                     return CertificateError::ExpiredContext { time, not_after };
                 };
                 format!("its CA {ca} expired at {}: renew that CA in the chain", date(not_after))
             }
             Reason::CertNotValidYet { time, not_before } => {
-                let Some(ca) = self.ca_with_date(not_before).filter(|_| own_dates.is_some_and(|own| time >= own[0]))
+                let Some(ca) = self
+                    .ca_with_date(not_before)
+                    .filter(|_| own_dates.is_some_and(|own| time >= own[0]))
                 else {
                     return CertificateError::NotValidYetContext { time, not_before };
                 };
                 format!("its CA {ca} is not valid before {}: check the clocks", date(not_before))
             }
             _ if self.own.is_self_issued => {
-                "it is self-signed: add this certificate to the trust store (ssl.truststore.location)".to_owned()
+                "it is self-signed: add this certificate to the trust store \
+                 (ssl.truststore.location)"
+                    .to_owned()
             }
             Reason::InvalidSignatureForPublicKey => match self.explain_key_of_ca() {
                 Some(text) => text,
                 None => return CertificateError::UnknownIssuer,
             },
-            Reason::UnsupportedSignatureAlgorithmForPublicKeyContext(ref context) => {
-                self.explain_key_of_ca().unwrap_or_else(|| self.explain_signature(&context.signature_algorithm_id))
-            }
-            Reason::UnsupportedSignatureAlgorithmContext(ref context) => {
-                self.explain_key_of_ca().unwrap_or_else(|| self.explain_signature(&context.signature_algorithm_id))
-            }
+            Reason::UnsupportedSignatureAlgorithmForPublicKeyContext(ref context) => self
+                .explain_key_of_ca()
+                .unwrap_or_else(|| self.explain_signature(&context.signature_algorithm_id)),
+            Reason::UnsupportedSignatureAlgorithmContext(ref context) => self
+                .explain_key_of_ca()
+                .unwrap_or_else(|| self.explain_signature(&context.signature_algorithm_id)),
             Reason::RequiredEkuNotFoundContext(_) | Reason::EmptyEkuExtension => {
                 let usage = if self.role == PeerRole::Server { "serverAuth" } else { "clientAuth" };
-                format!("its extendedKeyUsage, or that of its CA, lacks {usage}: issue it again with {usage}")
+                format!(
+                    "its extendedKeyUsage, or that of its CA, lacks {usage}: issue it again with \
+                    {usage}"
+                )
             }
             Reason::NameConstraintViolation => {
-                "the nameConstraints of its CA do not allow its names (or they restrict the subject, a constraint that Milena cannot check): \
-                 issue it from another CA"
+                "the nameConstraints of its CA do not allow its names (or they restrict the \
+                 subject, a constraint that Milena cannot check): issue it from another CA"
                     .to_owned()
             }
             Reason::PathLenConstraintViolated => {
-                "its chain has more CAs than the pathlen of one of them allows: issue it from a higher CA".to_owned()
+                "its chain has more CAs than the pathlen of one of them allows: issue it from a \
+                 higher CA"
+                    .to_owned()
             }
             Reason::UnsupportedCriticalExtension => {
-                "it or its CA has a critical extension that Milena does not know: issue it again without that extension"
+                "it or its CA has a critical extension that Milena does not know: issue it again \
+                 without that extension"
                     .to_owned()
             }
             Reason::EndEntityUsedAsCa | Reason::UnsupportedCertVersion => {
-                // A root of version 1 in the chain causes this error too, if it is not in the trust store.
+                // A root of version 1 in the chain causes this error too, if it is not in the trust
+                // store.
                 let is_no_ca = |ca: &&CertificateFields<'_>| {
-                    !ca.can_sign_certificates() && !ca.is_self_issued && self.has_issued(ca.subject_name)
+                    !ca.can_sign_certificates()
+                        && !ca.is_self_issued
+                        && self.has_issued(ca.subject_name)
                 };
                 let Some(issuer) = self.intermediates.iter().find(is_no_ca) else {
                     return CertificateError::UnknownIssuer;
                 };
                 format!(
-                    "{} in its chain is not a CA: issue that certificate again with basicConstraints=CA:TRUE and keyUsage=keyCertSign",
+                    "{} in its chain is not a CA: issue that certificate again with \
+                     basicConstraints=CA:TRUE and keyUsage=keyCertSign",
                     issuer.subject_name
                 )
             }
             Reason::UnknownIssuer => return CertificateError::UnknownIssuer,
-            ref other => format!("it or a CA in its chain is damaged or not supported ({other:?}): issue it again"),
+            ref other => format!(
+                "it or a CA in its chain is damaged or not supported ({other:?}): issue it again"
+            ),
         })
     }
 
@@ -215,13 +251,16 @@ impl RefusedChain<'_> {
     }
 
     fn ca_with_date(&self, date: UnixTime) -> Option<DistinguishedName<'_>> {
-        let has_date = |ca: &&CertificateFields<'_>| ca.validity().is_some_and(|dates| dates.contains(&date));
+        let has_date =
+            |ca: &&CertificateFields<'_>| ca.validity().is_some_and(|dates| dates.contains(&date));
         self.intermediates.iter().find(has_date).map(|ca| ca.subject_name)
     }
 
     fn explain_key_of_ca(&self) -> Option<String> {
-        let roots =
-            self.roots.iter().map(|root| (DistinguishedName(&root.subject), &*root.subject_public_key_info));
+        let roots = self
+            .roots
+            .iter()
+            .map(|root| (DistinguishedName(&root.subject), &*root.subject_public_key_info));
         let cas = self.intermediates.iter().map(|ca| (ca.subject_name, ca.public_key)).chain(roots);
         cas.filter(|(name, _)| self.has_issued(*name)).find_map(|(name, key)| {
             let key = unsupported_key(key, self.algorithms)?;
@@ -231,14 +270,17 @@ impl RefusedChain<'_> {
 
     fn explain_signature(&self, algorithm: &[u8]) -> String {
         let signed = match self.intermediates.iter().find(|ca| ca.is_signed_with(algorithm)) {
-            Some(ca) if !self.own.is_signed_with(algorithm) => format!("its CA {}", ca.subject_name),
+            Some(ca) if !self.own.is_signed_with(algorithm) => {
+                format!("its CA {}", ca.subject_name)
+            }
             _ => "it".to_owned(),
         };
         let oid = oid_at(algorithm, 0).unwrap_or_default();
         if oid == RSA_PSS {
             return format!(
-                "{signed} is signed with RSA-PSS, but not with SHA-256, SHA-384 or SHA-512 and a salt of the same size: sign \
-                 it again with `-sha256 -sigopt rsa_pss_saltlen:digest`"
+                "{signed} is signed with RSA-PSS, but not with SHA-256, SHA-384 or SHA-512 and a \
+                 salt of the same size: sign it again with `-sha256 -sigopt \
+                 rsa_pss_saltlen:digest`"
             );
         }
         format!(
@@ -253,14 +295,15 @@ pub(super) fn explain_handshake_signature(
     certificate: &[u8],
     algorithms: WebPkiSupportedAlgorithms,
 ) -> CertificateError {
-    let key =
-        CertificateFields::parse(certificate).and_then(|own| unsupported_key(own.public_key, algorithms));
+    let key = CertificateFields::parse(certificate)
+        .and_then(|own| unsupported_key(own.public_key, algorithms));
     key.map_or(CertificateError::BadSignature, |key| {
         refusal(format!("it has {key}: issue it again for a key that is {SUPPORTED_KEYS}"))
     })
 }
 
-/// Describes the content of a SubjectPublicKeyInfo. Returns `None` if the key is supported or damaged.
+/// Describes the content of a SubjectPublicKeyInfo. Returns `None` if the key is supported or
+/// damaged.
 fn unsupported_key(key: &[u8], algorithms: WebPkiSupportedAlgorithms) -> Option<String> {
     let [algorithm, key] = split(key)?[..] else { return None };
     let (algorithm, oid) = (algorithm.value(), oid_at(algorithm.value(), 0)?);

@@ -1,6 +1,7 @@
 //! Reads Java's JKS format. As in Java, certificates can be read without the password.
 //!
-//! The crate `jks` 0.3 is not used: it encodes passwords outside of ASCII wrongly, and allocates any length that a file names.
+//! The crate `jks` 0.3 is not used: it encodes passwords outside of ASCII wrongly, and allocates
+//! any length that a file names.
 
 use der::Decode;
 use der::asn1::AnyRef;
@@ -28,9 +29,9 @@ impl Jks {
         let (content, checksum) = bytes.split_last_chunk::<DIGEST_SIZE>().ok_or_else(damaged)?;
         let store = Reader(content).read_store().ok_or_else(damaged)?;
         // The format has this fixed text in its checksum.
-        if password
-            .is_some_and(|password| digest(password, &[b"Mighty Aphrodite", content]).expose() != checksum)
-        {
+        if password.is_some_and(|password| {
+            digest(password, &[b"Mighty Aphrodite", content]).expose() != checksum
+        }) {
             bail!("the password of the JKS store is wrong");
         }
         Ok(store)
@@ -42,7 +43,9 @@ impl Jks {
         password: Option<&Secret>,
     ) -> Result<(PrivateKeyDer<'static>, Vec<CertificateDer<'static>>)> {
         let (protected, chain) = only_key(self.keys)?;
-        let Some(password) = password else { bail!("the password is missing: set ssl.keystore.password") };
+        let Some(password) = password else {
+            bail!("the password is missing: set ssl.keystore.password")
+        };
         let fields = Vec::<AnyRef<'_>>::from_der(&protected).map_err(|_| damaged())?;
         let data = fields.get(1).ok_or_else(damaged)?.value();
         let (salt, rest) = data.split_first_chunk::<DIGEST_SIZE>().ok_or_else(damaged)?;
@@ -84,8 +87,9 @@ impl<'a> Reader<'a> {
             match kind {
                 KEY_ENTRY => {
                     let key = self.read_field(4)?.to_vec();
-                    let chain: Vec<_> =
-                        (0..self.read_number(4)?).map(|_| self.read_certificate()).collect::<Option<_>>()?;
+                    let chain: Vec<_> = (0..self.read_number(4)?)
+                        .map(|_| self.read_certificate())
+                        .collect::<Option<_>>()?;
                     store.trusted.extend(chain.first().cloned());
                     store.keys.push((key, chain));
                 }
@@ -107,6 +111,11 @@ impl<'a> Reader<'a> {
     }
 
     fn read_number(&mut self, size: usize) -> Option<usize> {
-        Some(self.0.split_off(..size)?.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))
+        Some(
+            self.0
+                .split_off(..size)?
+                .iter()
+                .fold(0, |number, byte| number << 8 | usize::from(*byte)),
+        )
     }
 }

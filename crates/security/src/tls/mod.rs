@@ -2,8 +2,9 @@
 //!
 //! Kafka: `SslConfigs`, `DefaultSslEngineFactory`.
 //!
-//! Start with [`SslSettings`]. It reads its stores through `store.rs`, which recognizes their format by the content.
-//! [`TrustStore`] checks a peer's certificate. [`provider()`] adds the keys that Java has and the providers of rustls lack.
+//! Start with [`SslSettings`]. It reads its stores through `store.rs`, which recognizes their
+//! format by the content. [`TrustStore`] checks a peer's certificate. [`provider()`] adds the keys
+//! that Java has and the providers of rustls lack.
 
 mod algorithms;
 mod asn1;
@@ -35,4 +36,5 @@ pub use provider::{new_p256_key, provider, signing_key};
 pub use settings::{SslSettings, SslSettingsPlace, StoreSettings};
 pub use trust_store::TrustStore;
 
-const CONVERT_KEY: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in KEY -out NEW_KEY`";
+const CONVERT_KEY: &str =
+    "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in KEY -out NEW_KEY`";

@@ -25,7 +25,8 @@ const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 /// The first byte of a point with both coordinates. TLS allows no other form.
 const UNCOMPRESSED: u8 = 4;
 
-/// The hashes that are accepted with P-521. They include SHA-256, which OpenSSL uses even on this curve.
+/// The hashes that are accepted with P-521. They include SHA-256, which OpenSSL uses even on this
+/// curve.
 static VERIFIERS: [P521Verifier; 3] = [
     P521Verifier { id: alg_id::ECDSA_SHA256, hash: |message| Sha256::digest(message).to_vec() },
     P521Verifier { id: alg_id::ECDSA_SHA384, hash: |message| Sha384::digest(message).to_vec() },
@@ -40,8 +41,10 @@ pub(super) fn add_algorithms(algorithms: &mut Algorithms) {
     }
     // TLS 1.3 uses only the first curve. In TLS 1.2 the scheme names only the hash.
     let curves = [alg_id::ECDSA_P521, alg_id::ECDSA_P384, alg_id::ECDSA_P256];
-    let of_scheme =
-        curves.into_iter().filter_map(|curve| algorithms.find(curve, alg_id::ECDSA_SHA512)).collect();
+    let of_scheme = curves
+        .into_iter()
+        .filter_map(|curve| algorithms.find(curve, alg_id::ECDSA_SHA512))
+        .collect();
     algorithms.add_scheme(SCHEME, of_scheme);
 }
 
@@ -52,7 +55,12 @@ struct P521Verifier {
 }
 
 impl SignatureVerificationAlgorithm for P521Verifier {
-    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
         let key = VerifyingKey::from(parse_point(key).ok_or(InvalidSignature)?);
         let signature = DerSignature::from_bytes(signature).map_err(|_| InvalidSignature)?;
         key.verify_prehash(&(self.hash)(message), &signature).map_err(|_| InvalidSignature)
@@ -101,8 +109,10 @@ impl SigningKey for P521Key {
 
 impl Signer for P521Key {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        let signature: DerSignature =
-            self.0.try_sign(message).map_err(|_| Error::General("cannot sign with P-521".to_owned()))?;
+        let signature: DerSignature = self
+            .0
+            .try_sign(message)
+            .map_err(|_| Error::General("cannot sign with P-521".to_owned()))?;
         Ok(signature.as_bytes().to_vec())
     }
 
@@ -111,7 +121,8 @@ impl Signer for P521Key {
     }
 }
 
-/// In TLS 1.2, a server uses a key of P-521 only if the client also offers this curve for the key exchange (RFC 8422, 5.1).
+/// In TLS 1.2, a server uses a key of P-521 only if the client also offers this curve for the key
+/// exchange (RFC 8422, 5.1).
 #[derive(Debug)]
 pub(super) struct P521Group;
 

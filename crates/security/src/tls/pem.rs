@@ -37,9 +37,11 @@ impl Pem {
         let text = Secret::new(String::from_utf8_lossy(text).into_owned());
         let mut pem = Self::default();
         for (number, block) in text.expose().split("-----BEGIN ").enumerate().skip(1) {
-            let damaged = |reason| SecurityError::new(format!("PEM block {number} is damaged: {reason}"));
+            let damaged =
+                |reason| SecurityError::new(format!("PEM block {number} is damaged: {reason}"));
             let (label, rest) = block.split_once("-----").unwrap_or_default();
-            let (body, _) = rest.split_once("-----END ").ok_or_else(|| damaged("it has no END line"))?;
+            let (body, _) =
+                rest.split_once("-----END ").ok_or_else(|| damaged("it has no END line"))?;
             let format = match label {
                 "CERTIFICATE" => None,
                 "RSA PRIVATE KEY" => Some(KeyFormat::Pkcs1),
@@ -53,7 +55,9 @@ impl Pem {
             }
             let base64 = Secret::new(body.split_whitespace().collect::<Vec<_>>().concat());
             let mut der = Zeroizing::new(Vec::new());
-            BASE64_STANDARD.decode_vec(base64, &mut der).map_err(|_| damaged("it is not Base64"))?;
+            BASE64_STANDARD
+                .decode_vec(base64, &mut der)
+                .map_err(|_| damaged("it is not Base64"))?;
             let der = std::mem::take(&mut *der);
             match format {
                 Some(format) => pem.keys.push((format, der.into())),
@@ -89,6 +93,7 @@ pub(super) fn only_key<T>(keys: Vec<T>) -> Result<T> {
 #[cfg(not(feature = "encrypted-keys"))]
 fn decrypt(_der: &[u8], _password: Option<&Secret>) -> Result<PrivateKeyDer<'static>> {
     bail!(
-        "an encrypted private key needs the feature `encrypted-keys`, or decrypt it with `openssl pkey -in KEY -out NEW_KEY`"
+        "an encrypted private key needs the feature `encrypted-keys`, or decrypt it with `openssl \
+         pkey -in KEY -out NEW_KEY`"
     )
 }

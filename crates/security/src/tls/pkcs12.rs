@@ -1,7 +1,8 @@
 //! Reads PKCS#12 stores (RFC 7292).
 //!
-//! The crate `p12-keystore` 0.4 is not used. It panics on some parameters of scrypt, and they cannot be checked before, because they can
-//! be in an encrypted part. It also has no limit for the work of a whole file.
+//! The crate `p12-keystore` 0.4 is not used. It panics on some parameters of scrypt, and they
+//! cannot be checked before, because they can be in an encrypted part. It also has no limit for the
+//! work of a whole file.
 
 use cbc::cipher::block_padding::Pkcs7;
 use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, KeyInit, KeyIvInit};
@@ -37,7 +38,10 @@ const SHA1_AND_3DES: &str = "1.2.840.113549.1.12.1.3";
 const SHA1_AND_RC2_40: &str = "1.2.840.113549.1.12.1.6";
 
 /// Returns the trusted certificates, and the first certificate of each key, as Java does.
-pub(super) fn trusted(bytes: &[u8], password: Option<&Secret>) -> Result<Vec<CertificateDer<'static>>> {
+pub(super) fn trusted(
+    bytes: &[u8],
+    password: Option<&Secret>,
+) -> Result<Vec<CertificateDer<'static>>> {
     let Bags { keys, mut certificates } = open(bytes, password)?;
     let is_entry = |bag: &Bag<_>| bag.is_trusted || keys.iter().any(|key| bag.belongs_to(key));
     // Unlike keytool, OpenSSL does not mark certificates as trusted.
@@ -59,12 +63,14 @@ pub(super) fn identity(
     let mut next = certificates.iter().position(|bag| bag.belongs_to(&key));
     while let Some(index) = next {
         let certificate = certificates.remove(index).content;
-        next = CertificateFields::parse(&certificate).filter(|last| !last.is_self_issued).and_then(|last| {
-            certificates.iter().position(|bag| {
-                CertificateFields::parse(&bag.content)
-                    .is_some_and(|ca| ca.subject_name.0 == last.issuer_name.0)
-            })
-        });
+        next = CertificateFields::parse(&certificate).filter(|last| !last.is_self_issued).and_then(
+            |last| {
+                certificates.iter().position(|bag| {
+                    CertificateFields::parse(&bag.content)
+                        .is_some_and(|ca| ca.subject_name.0 == last.issuer_name.0)
+                })
+            },
+        );
         chain.push(certificate);
     }
     Ok((PrivateKeyDer::Pkcs8(key.content.expose().clone().into()), chain))
@@ -99,14 +105,17 @@ enum Failure {
 type ReadResult<T> = std::result::Result<T, Failure>;
 
 fn open(bytes: &[u8], password: Option<&Secret>) -> Result<Bags> {
-    const CONVERT: &str = "convert it to PEM with `openssl pkcs12 -in store.p12 -nodes -out store.pem`";
+    const CONVERT: &str =
+        "convert it to PEM with `openssl pkcs12 -in store.p12 -nodes -out store.pem`";
     let text = password.map_or("", |password| password.expose());
     let mut utf16 = Vec::with_capacity(2 * text.len() + 2);
     utf16.extend(text.encode_utf16().chain([0]).flat_map(u16::to_be_bytes));
-    let mut reader = StoreReader { password: text, utf16_password: utf16.into(), remaining_cost: MAX_COST };
+    let mut reader =
+        StoreReader { password: text, utf16_password: utf16.into(), remaining_cost: MAX_COST };
     let mut result = reader.read_store(bytes);
     if text.is_empty() && matches!(result, Err(Failure::WrongPassword)) {
-        // Try again with no bytes at all, because OpenSSL encodes a missing password without the terminating zero.
+        // Try again with no bytes at all, because OpenSSL encodes a missing password without the
+        // terminating zero.
         reader.utf16_password = Vec::new().into();
         result = reader.read_store(bytes);
     }
@@ -136,7 +145,9 @@ struct StoreReader<'a> {
 
 impl StoreReader<'_> {
     fn read_store(&mut self, bytes: &[u8]) -> ReadResult<Bags> {
-        let [_version, content, ref mac @ ..] = list(bytes)?[..] else { return Err(Failure::Damaged) };
+        let [_version, content, ref mac @ ..] = list(bytes)?[..] else {
+            return Err(Failure::Damaged);
+        };
         let content = wrapped_value(content)?.value();
         if let Some(mac) = mac.first() {
             self.verify_mac(*mac, content)?;
@@ -148,7 +159,9 @@ impl StoreReader<'_> {
             let content = match &*kind_of(part)? {
                 DATA => value.value(),
                 ENCRYPTED_DATA => {
-                    let [_version, encrypted, ..] = fields(value)?[..] else { return Err(Failure::Damaged) };
+                    let [_version, encrypted, ..] = fields(value)?[..] else {
+                        return Err(Failure::Damaged);
+                    };
                     let [_kind, algorithm, data] = fields(encrypted)?[..] else { continue };
                     decrypted = self.decrypt(algorithm, data.value())?;
                     decrypted.expose()
@@ -161,10 +174,13 @@ impl StoreReader<'_> {
     }
 
     fn read_bag(&mut self, bag: AnyRef<'_>, bags: &mut Bags) -> ReadResult<()> {
-        let [_kind, wrapper, ref optional @ ..] = fields(bag)?[..] else { return Err(Failure::Damaged) };
+        let [_kind, wrapper, ref optional @ ..] = fields(bag)?[..] else {
+            return Err(Failure::Damaged);
+        };
         let attributes = optional.first().and_then(|set| items(*set, Tag::Set)).unwrap_or_default();
-        let attribute =
-            |wanted| attributes.iter().find(|pair| kind_of(**pair).is_ok_and(|kind| kind == wanted));
+        let attribute = |wanted| {
+            attributes.iter().find(|pair| kind_of(**pair).is_ok_and(|kind| kind == wanted))
+        };
         let key_id = attribute(LOCAL_KEY_ID).map(|pair| pair.value().to_vec());
         let is_trusted = attribute(TRUSTED_KEY_USAGE).is_some();
         let key: SecretBytes = match &*kind_of(bag)? {
@@ -175,7 +191,9 @@ impl StoreReader<'_> {
             }
             KEY_BAG => wrapper.value().to_vec().into(),
             ENCRYPTED_KEY_BAG => {
-                let [algorithm, data] = list(wrapper.value())?[..] else { return Err(Failure::Damaged) };
+                let [algorithm, data] = list(wrapper.value())?[..] else {
+                    return Err(Failure::Damaged);
+                };
                 self.decrypt(algorithm, data.value())?
             }
             _ => return Ok(()),
@@ -186,7 +204,9 @@ impl StoreReader<'_> {
     }
 
     fn verify_mac(&mut self, mac: AnyRef<'_>, content: &[u8]) -> ReadResult<()> {
-        let [digest, salt, ref iterations @ ..] = fields(mac)?[..] else { return Err(Failure::Damaged) };
+        let [digest, salt, ref iterations @ ..] = fields(mac)?[..] else {
+            return Err(Failure::Damaged);
+        };
         let [algorithm, expected] = fields(digest)?[..] else { return Err(Failure::Damaged) };
         let verify = match &*kind_of(algorithm)? {
             "1.3.14.3.2.26" => Derivation::verify_mac::<Sha1>,
@@ -203,9 +223,11 @@ impl StoreReader<'_> {
 
     fn decrypt(&mut self, algorithm: AnyRef<'_>, data: &[u8]) -> ReadResult<SecretBytes> {
         let [_kind, parameters] = fields(algorithm)?[..] else { return Err(Failure::Damaged) };
-        let decrypt: fn(&Derivation, &[u8]) -> ReadResult<SecretBytes> = match &*kind_of(algorithm)? {
+        let decrypt: fn(&Derivation, &[u8]) -> ReadResult<SecretBytes> = match &*kind_of(algorithm)?
+        {
             PBES2 => {
-                let scheme = pbes2::Parameters::try_from(parameters).map_err(|_| Failure::Damaged)?;
+                let scheme =
+                    pbes2::Parameters::try_from(parameters).map_err(|_| Failure::Damaged)?;
                 self.spend(cost_of(&scheme.kdf))?;
                 return scheme
                     .decrypt(self.password, data)
@@ -220,16 +242,25 @@ impl StoreReader<'_> {
         decrypt(&self.derivation(salt, Some(iterations))?, data)
     }
 
-    fn derivation(&mut self, salt: AnyRef<'_>, iterations: Option<AnyRef<'_>>) -> ReadResult<Derivation> {
+    fn derivation(
+        &mut self,
+        salt: AnyRef<'_>,
+        iterations: Option<AnyRef<'_>>,
+    ) -> ReadResult<Derivation> {
         let iterations =
             iterations.map_or(Ok(1), AnyRef::decode_as::<i32>).map_err(|_| Failure::TooCostly)?;
         self.spend(u64::try_from(iterations).ok())?;
-        Ok(Derivation { password: self.utf16_password.clone(), salt: salt.value().to_vec(), iterations })
+        Ok(Derivation {
+            password: self.utf16_password.clone(),
+            salt: salt.value().to_vec(),
+            iterations,
+        })
     }
 
     fn spend(&mut self, cost: Option<u64>) -> ReadResult<()> {
-        self.remaining_cost =
-            cost.and_then(|cost| self.remaining_cost.checked_sub(cost)).ok_or(Failure::TooCostly)?;
+        self.remaining_cost = cost
+            .and_then(|cost| self.remaining_cost.checked_sub(cost))
+            .ok_or(Failure::TooCostly)?;
         Ok(())
     }
 }
@@ -246,7 +277,8 @@ impl Derivation {
     where
         H: Digest + FixedOutputReset + BlockSizeUser,
     {
-        let key = derive_key::<H>(self.password.expose(), &self.salt, purpose, self.iterations, size);
+        let key =
+            derive_key::<H>(self.password.expose(), &self.salt, purpose, self.iterations, size);
         key.map(Secret::new).map_err(|_| Failure::Damaged)
     }
 
@@ -265,9 +297,12 @@ impl Derivation {
     ) -> ReadResult<SecretBytes> {
         let key = self.derive::<Sha1>(Pkcs12KeyType::EncryptionKey, KEY_SIZE)?;
         let iv = self.derive::<Sha1>(Pkcs12KeyType::Iv, 8)?;
-        let cipher =
-            cbc::Decryptor::<C>::new_from_slices(key.expose(), iv.expose()).map_err(|_| Failure::Damaged)?;
-        cipher.decrypt_padded_vec::<Pkcs7>(data).map(Secret::new).map_err(|_| Failure::WrongPassword)
+        let cipher = cbc::Decryptor::<C>::new_from_slices(key.expose(), iv.expose())
+            .map_err(|_| Failure::Damaged)?;
+        cipher
+            .decrypt_padded_vec::<Pkcs7>(data)
+            .map(Secret::new)
+            .map_err(|_| Failure::WrongPassword)
     }
 }
 
@@ -287,5 +322,8 @@ fn kind_of(value: AnyRef<'_>) -> ReadResult<String> {
 
 /// Returns the value in the explicit tag that follows the OID of a sequence.
 fn wrapped_value(value: AnyRef<'_>) -> ReadResult<AnyRef<'_>> {
-    fields(value)?.get(1).and_then(|wrapper| AnyRef::from_der(wrapper.value()).ok()).ok_or(Failure::Damaged)
+    fields(value)?
+        .get(1)
+        .and_then(|wrapper| AnyRef::from_der(wrapper.value()).ok())
+        .ok_or(Failure::Damaged)
 }

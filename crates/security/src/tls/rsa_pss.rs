@@ -1,6 +1,8 @@
-//! RSA keys that are only for PSS signatures (RFC 4055), as `keytool -keyalg RSASSA-PSS` creates them (behaviour security_59).
+//! RSA keys that are only for PSS signatures (RFC 4055), as `keytool -keyalg RSASSA-PSS` creates
+//! them (behaviour security_59).
 //!
-//! The providers have the signatures, but only for keys of the type rsaEncryption. This file adds names, and no cryptography.
+//! The providers have the signatures, but only for keys of the type rsaEncryption. This file adds
+//! names, and no cryptography.
 
 use std::sync::Arc;
 
@@ -73,7 +75,12 @@ struct PssVerifier {
 }
 
 impl SignatureVerificationAlgorithm for PssVerifier {
-    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
         self.ordinary.verify_signature(key, message, signature)
     }
 
@@ -87,15 +94,21 @@ impl SignatureVerificationAlgorithm for PssVerifier {
 }
 
 /// Returns `None` if this is not an RSA-PSS key that TLS can use.
-pub(super) fn load_key(key: &PrivateKeyDer<'_>, provider: &dyn KeyProvider) -> Option<Arc<dyn SigningKey>> {
+pub(super) fn load_key(
+    key: &PrivateKeyDer<'_>,
+    provider: &dyn KeyProvider,
+) -> Option<Arc<dyn SigningKey>> {
     let PrivateKeyDer::Pkcs8(key) = key else { return None };
-    let [_version, algorithm, numbers, ..] = sequence(key.secret_pkcs8_der())?[..] else { return None };
+    let [_version, algorithm, numbers, ..] = sequence(key.secret_pkcs8_der())?[..] else {
+        return None;
+    };
     let is_allowed = |scheme: &PssScheme| [&*ANY_HASH, &*scheme.id].contains(&algorithm.value());
     let schemes: Vec<_> = SCHEMES.into_iter().filter(is_allowed).collect();
     if schemes.is_empty() {
         return None;
     }
-    let ordinary = provider.load_private_key(PrivateKeyDer::Pkcs1(numbers.value().to_vec().into())).ok()?;
+    let ordinary =
+        provider.load_private_key(PrivateKeyDer::Pkcs1(numbers.value().to_vec().into())).ok()?;
     let public_key = join(&[algorithm, *sequence(&ordinary.public_key()?)?.last()?])?.into();
     Some(Arc::new(PssKey { ordinary, schemes, public_key }))
 }
@@ -118,8 +131,8 @@ impl SigningKey for PssKey {
         Some(self.public_key.clone())
     }
 
-    /// Reports an algorithm that no TLS 1.2 cipher suite has, so that a TLS 1.2 client gets an alert. If this returned `RSA`, rustls would
-    /// close the connection without an alert.
+    /// Reports an algorithm that no TLS 1.2 cipher suite has, so that a TLS 1.2 client gets an
+    /// alert. If this returned `RSA`, rustls would close the connection without an alert.
     fn algorithm(&self) -> SignatureAlgorithm {
         SignatureAlgorithm::Unknown(0x09)
     }

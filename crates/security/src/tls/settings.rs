@@ -29,8 +29,8 @@ pub struct StoreSettings {
 
 /// Where the user writes the `ssl.*` settings for a server.
 ///
-/// A token endpoint and a schema registry do not use the settings for the brokers. So an error about them must not advise to set
-/// `ssl.truststore.location`, which would have no effect.
+/// A token endpoint and a schema registry do not use the settings for the brokers. So an error
+/// about them must not advise to set `ssl.truststore.location`, which would have no effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SslSettingsPlace {
     /// Among the other settings of the client or the broker.
@@ -63,7 +63,8 @@ impl SslSettingsPlace {
 pub struct SslSettings {
     /// The certificates to trust.
     pub truststore: StoreSettings,
-    /// This side's certificate chain. A file contains the key too, unless there is a `key_location`.
+    /// This side's certificate chain. A file contains the key too, unless there is a
+    /// `key_location`.
     pub keystore: StoreSettings,
     /// This side's private key in PEM (ssl.keystore.key).
     pub key: Option<SecretBytes>,
@@ -71,7 +72,8 @@ pub struct SslSettings {
     pub key_location: Option<PathBuf>,
     /// ssl.key.password.
     pub key_password: Option<Secret>,
-    /// Whether a server's certificate may have any name (ssl.endpoint.identification.algorithm is empty).
+    /// Whether a server's certificate may have any name (ssl.endpoint.identification.algorithm is
+    /// empty).
     pub accepts_any_name: bool,
     /// Whether a server's certificate is not checked at all. No setting turns this on.
     pub accepts_any_certificate: bool,
@@ -103,10 +105,15 @@ const SETTINGS: [(&str, Setter); 19] = [
         ssl.accepts_any_name = value.is_empty() || one_of(value, &["https", "none"])? == "none";
         Ok(())
     }),
-    ("ssl.cipher.suites", |ssl, value| cipher_suites(value).map(|suites| ssl.cipher_suites = suites)),
-    ("ssl.enabled.protocols", |ssl, value| protocols(value).map(|versions| ssl.enabled_protocols = versions)),
+    ("ssl.cipher.suites", |ssl, value| {
+        cipher_suites(value).map(|suites| ssl.cipher_suites = suites)
+    }),
+    ("ssl.enabled.protocols", |ssl, value| {
+        protocols(value).map(|versions| ssl.enabled_protocols = versions)
+    }),
     ("ssl.protocol", |ssl, value| {
-        one_of(value, &["TLSv1.3", "TLSv1.2", "TLS"]).map(|name| ssl.is_limited_to_tls12 = name == "TLSv1.2")
+        one_of(value, &["TLSv1.3", "TLSv1.2", "TLS"])
+            .map(|name| ssl.is_limited_to_tls12 = name == "TLSv1.2")
     }),
     ("ssl.engine.factory.class", |_, value| {
         jvm_default(value, "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory")
@@ -128,7 +135,9 @@ impl SslSettings {
     /// # Errors
     /// The value is invalid. Passwords and keys are checked later, when they are used.
     pub fn set(&mut self, key: &str, value: &str) -> Result<bool> {
-        let Some((_, set)) = SETTINGS.iter().find(|(name, _)| *name == key) else { return Ok(false) };
+        let Some((_, set)) = SETTINGS.iter().find(|(name, _)| *name == key) else {
+            return Ok(false);
+        };
         set(self, value.trim())
             .map_err(|error| error.context(format_args!("`{key}={}`", printable_value(value))))?;
         Ok(true)
@@ -148,7 +157,8 @@ impl SslSettings {
     pub fn provider(&self) -> Result<Arc<CryptoProvider>> {
         let mut provider = Arc::unwrap_or_clone(provider()?);
         if !self.cipher_suites.is_empty() {
-            let find = |id: &CipherSuite| provider.cipher_suites.iter().find(|suite| suite.suite() == *id);
+            let find =
+                |id: &CipherSuite| provider.cipher_suites.iter().find(|suite| suite.suite() == *id);
             provider.cipher_suites = self.cipher_suites.iter().filter_map(find).copied().collect();
         }
         Ok(Arc::new(provider))
@@ -156,9 +166,11 @@ impl SslSettings {
 
     /// Returns the enabled versions of TLS.
     pub fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
-        let mut versions = if self.is_limited_to_tls12 { vec![&TLS12] } else { vec![&TLS13, &TLS12] };
-        versions
-            .retain(|version| self.enabled_protocols.is_empty() || self.enabled_protocols.contains(version));
+        let mut versions =
+            if self.is_limited_to_tls12 { vec![&TLS12] } else { vec![&TLS13, &TLS12] };
+        versions.retain(|version| {
+            self.enabled_protocols.is_empty() || self.enabled_protocols.contains(version)
+        });
         versions
     }
 
@@ -189,7 +201,8 @@ impl SslSettings {
             (None, Some(_), None) => bail!("ssl.keystore.certificate.chain needs ssl.keystore.key"),
             _ => {}
         }
-        let (password, key_password) = (self.keystore.password.as_ref(), self.key_password.as_ref());
+        let (password, key_password) =
+            (self.keystore.password.as_ref(), self.key_password.as_ref());
         let key_store = StoreSettings {
             location: self.key_location.clone(),
             password: None,
@@ -219,8 +232,11 @@ impl StoreSettings {
         match (&self.location, &self.certificates) {
             (None, None) => Ok(None),
             (Some(_), Some(_)) => bail!("{file_key} and {pem_key} are both set: remove one"),
-            (None, Some(pem)) => parse(pem.expose()).map(Some).map_err(|error| error.context(pem_key)),
-            // The setting contains the key itself instead of a path. A "file not found" error would print it.
+            (None, Some(pem)) => {
+                parse(pem.expose()).map(Some).map_err(|error| error.context(pem_key))
+            }
+            // The setting contains the key itself instead of a path. A "file not found" error would
+            // print it.
             (Some(path), None) if path.to_string_lossy().contains("-----BEGIN") => {
                 bail!("{file_key} is PEM and not a path: use {pem_key}")
             }
@@ -242,10 +258,12 @@ fn certify(
     if chain.is_empty() {
         bail!("found no certificate for the private key");
     }
-    // `CertifiedKey::keys_match` would refuse certificates of X.509 version 1, which Java's brokers accept.
+    // `CertifiedKey::keys_match` would refuse certificates of X.509 version 1, which Java's brokers
+    // accept.
     if let Some(public_key) = key.public_key() {
-        let is_own =
-            |certificate: &CertificateDer<'_>| public_key_of(certificate).is_ok_and(|key| key == public_key);
+        let is_own = |certificate: &CertificateDer<'_>| {
+            public_key_of(certificate).is_ok_and(|key| key == public_key)
+        };
         let Some(own) = chain.iter().position(is_own) else {
             bail!("the private key does not belong to the certificate");
         };
@@ -272,8 +290,8 @@ fn one_of(value: &str, valid: &[&'static str]) -> Result<&'static str> {
 fn jvm_default(value: &str, default: &str) -> Result<()> {
     if !value.is_empty() && value != default {
         bail!(
-            "this names a class or an algorithm of the JVM, and only its default is supported: remove the \
-             setting"
+            "this names a class or an algorithm of the JVM, and only its default is supported: \
+             remove the setting"
         );
     }
     Ok(())
@@ -283,11 +301,13 @@ fn list(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// Parses a list of TLS versions. Many old files list TLSv1 and TLSv1.1 too. As in Java 17, these versions stay disabled.
+/// Parses a list of TLS versions. Many old files list TLSv1 and TLSv1.1 too. As in Java 17, these
+/// versions stay disabled.
 fn protocols(value: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
     let current = list(value).filter(|name| !["TLSv1", "TLSv1.1"].contains(name));
-    let version =
-        |name| Ok(if one_of(name, &["TLSv1.2", "TLSv1.3"])? == "TLSv1.2" { &TLS12 } else { &TLS13 });
+    let version = |name| {
+        Ok(if one_of(name, &["TLSv1.2", "TLSv1.3"])? == "TLSv1.2" { &TLS12 } else { &TLS13 })
+    };
     let versions = current.map(version).collect::<Result<Vec<_>>>()?;
     if versions.is_empty() && !value.is_empty() {
         bail!("expected TLSv1.2 or TLSv1.3");
@@ -297,7 +317,8 @@ fn protocols(value: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
 
 fn cipher_suites(value: &str) -> Result<Vec<CipherSuite>> {
     let iana_name = |suite: &CipherSuite| format!("{suite:?}").replace("TLS13_", "TLS_");
-    let known: Vec<_> = provider()?.cipher_suites.iter().map(rustls::SupportedCipherSuite::suite).collect();
+    let known: Vec<_> =
+        provider()?.cipher_suites.iter().map(rustls::SupportedCipherSuite::suite).collect();
     let find = |name: &str| match known.iter().find(|suite| iana_name(suite) == name) {
         Some(suite) => Ok(*suite),
         None => bail!(

@@ -1,6 +1,7 @@
 //! [`StandIn`]: lets webpki check a peer's certificate of X.509 version 1, or with `CA:TRUE` (behaviour security_58).
 //!
-//! Java accepts both. webpki refuses them before it looks at their chain, and has no option for that.
+//! Java accepts both. webpki refuses them before it looks at their chain, and has no option for
+//! that.
 
 use der::asn1::{AnyRef, ObjectIdentifier};
 use der::{Decode, Encode, Tag, TagNumber};
@@ -17,9 +18,11 @@ const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNum
 /// The content of the field `version` in X.509 version 3.
 const VERSION_3: &[u8] = b"\x02\x01\x02";
 
-/// A copy of a certificate with version 3 and without `CA:TRUE`. All other fields are the same, so webpki makes all of its checks.
+/// A copy of a certificate with version 3 and without `CA:TRUE`. All other fields are the same, so
+/// webpki makes all of its checks.
 ///
-/// The CA has signed the original and not the copy. So the signature is checked against the bytes of the original.
+/// The CA has signed the original and not the copy. So the signature is checked against the bytes
+/// of the original.
 #[derive(Debug)]
 pub(super) struct StandIn {
     pub(super) certificate: CertificateDer<'static>,
@@ -35,7 +38,8 @@ impl StandIn {
         let mut fields = items(original, Tag::Sequence)?;
         let extensions;
         if parsed.is_version_1 {
-            // Version 1 ends with the key. Extensions must not become valid through the new version.
+            // Version 1 ends with the key. Extensions must not become valid through the new
+            // version.
             if fields.len() != 6 {
                 return None;
             }
@@ -52,7 +56,8 @@ impl StandIn {
             return None;
         }
         let signed_part = join(&fields)?;
-        let certificate = join(&[AnyRef::from_der(&signed_part).ok()?, algorithm, signature])?.into();
+        let certificate =
+            join(&[AnyRef::from_der(&signed_part).ok()?, algorithm, signature])?.into();
         Some(Self { certificate, signed_part, original_signed_part: original.to_der().ok()? })
     }
 
@@ -72,7 +77,12 @@ struct StandInAlgorithm<'a> {
 }
 
 impl SignatureVerificationAlgorithm for StandInAlgorithm<'_> {
-    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
         // A peer gains nothing if it sends the stand-in as an intermediate CA: it has no `CA:TRUE`.
         let StandIn { signed_part, original_signed_part, .. } = self.stand_in;
         let message = if message == signed_part { original_signed_part } else { message };

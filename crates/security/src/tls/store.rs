@@ -1,4 +1,5 @@
-//! Reads a key store or a trust store. Its content decides the format, because Java reads PKCS#12 under the type JKS too.
+//! Reads a key store or a trust store. Its content decides the format, because Java reads PKCS#12
+//! under the type JKS too.
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -30,7 +31,10 @@ impl StoreFormat {
 }
 
 /// Returns the certificates to trust.
-pub(super) fn trusted(bytes: &[u8], password: Option<&Secret>) -> Result<Vec<CertificateDer<'static>>> {
+pub(super) fn trusted(
+    bytes: &[u8],
+    password: Option<&Secret>,
+) -> Result<Vec<CertificateDer<'static>>> {
     match StoreFormat::of(bytes) {
         #[cfg(feature = "keystores")]
         StoreFormat::Jks => Ok(Jks::parse(bytes, password)?.trusted),
@@ -51,9 +55,8 @@ pub(super) fn identity(
         StoreFormat::Jks => Jks::parse(bytes, password)?.identity(key_password.or(password)),
         #[cfg(feature = "keystores")]
         StoreFormat::Pkcs12 => pkcs12::identity(bytes, password.or(key_password)),
-        _ => {
-            parse_pem(bytes, password).and_then(|pem| Ok((pem.private_key(key_password)?, pem.certificates)))
-        }
+        _ => parse_pem(bytes, password)
+            .and_then(|pem| Ok((pem.private_key(key_password)?, pem.certificates))),
     }
 }
 
@@ -64,16 +67,19 @@ pub(super) fn parse_pem(bytes: &[u8], store_password: Option<&Secret>) -> Result
     match StoreFormat::of(bytes) {
         StoreFormat::Pem if store_password.is_some() => {
             bail!(
-                "a PEM store has no store password: remove it, and use ssl.key.password for an encrypted key"
+                "a PEM store has no store password: remove it, and use ssl.key.password for an \
+                 encrypted key"
             )
         }
         StoreFormat::Pem => Pem::parse(bytes),
         StoreFormat::Jks => bail!(
-            "a JKS store {FEATURE} `keytool -importkeystore -srckeystore store.jks -destkeystore store.p12 \
-             -deststoretype PKCS12` and {TO_PEM}"
+            "a JKS store {FEATURE} `keytool -importkeystore -srckeystore store.jks -destkeystore \
+             store.p12 -deststoretype PKCS12` and {TO_PEM}"
         ),
         StoreFormat::Pkcs12 => bail!("a PKCS#12 store {FEATURE} {TO_PEM}"),
-        StoreFormat::Der => bail!("this is DER: convert it to PEM with `openssl x509 -inform der -in FILE`"),
+        StoreFormat::Der => {
+            bail!("this is DER: convert it to PEM with `openssl x509 -inform der -in FILE`")
+        }
     }
 }
 
@@ -84,9 +90,10 @@ mod tests {
     /// Without the feature `keystores`, all stores go to `parse_pem`.
     #[test]
     fn security_09_error_without_the_feature_has_the_command() {
-        for (start, command) in
-            [(b"\xfe\xed\xfe\xed\0", "keytool -importkeystore"), (b"\x30\x82\x04\0\x02", "openssl pkcs12")]
-        {
+        for (start, command) in [
+            (b"\xfe\xed\xfe\xed\0", "keytool -importkeystore"),
+            (b"\x30\x82\x04\0\x02", "openssl pkcs12"),
+        ] {
             let error = parse_pem(start, Some(&"password".into())).unwrap_err().to_string();
             assert!(error.contains("`keystores`") && error.contains(command), "{error}");
         }

@@ -1,8 +1,12 @@
 //! [`TrustStore`]: checks the certificate of a peer, in clients and in brokers.
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
-use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key,
+};
+use rustls::pki_types::{
+    CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime,
+};
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, PeerMisbehaved, RootCertStore, SignatureScheme,
 };
@@ -15,7 +19,8 @@ use super::stand_in::StandIn;
 
 /// The trusted certificates. Java: `X509TrustManager`.
 ///
-/// Like Java, and unlike rustls alone, it accepts a certificate that is in the store itself (behaviour security_05), and lets only CAs sign.
+/// Like Java, and unlike rustls alone, it accepts a certificate that is in the store itself
+/// (behaviour security_05), and lets only CAs sign.
 #[derive(Debug)]
 pub struct TrustStore {
     /// The certificates of ssl.truststore.*, or else those of the system.
@@ -35,7 +40,8 @@ impl TrustStore {
     }
 
     pub(super) fn has_usable_certificate(&self) -> bool {
-        let is_end_entity = |certificate| fields_of(certificate).is_ok() && !can_be_root(certificate);
+        let is_end_entity =
+            |certificate| fields_of(certificate).is_ok() && !can_be_root(certificate);
         !self.roots.is_empty() || self.certificates.iter().any(is_end_entity)
     }
 
@@ -62,7 +68,12 @@ impl TrustStore {
         let adapted: Vec<_>;
         let (checked, algorithms): (_, Vec<&dyn SignatureVerificationAlgorithm>) = match &stand_in {
             Some(stand_in) => {
-                adapted = self.algorithms.all.iter().map(|algorithm| stand_in.adapt(*algorithm)).collect();
+                adapted = self
+                    .algorithms
+                    .all
+                    .iter()
+                    .map(|algorithm| stand_in.adapt(*algorithm))
+                    .collect();
                 (&stand_in.certificate, adapted.iter().map(|algorithm| algorithm as _).collect())
             }
             None => (certificate, self.algorithms.all.to_vec()),
@@ -74,23 +85,40 @@ impl TrustStore {
         let roots = &self.roots.roots;
         let result = EndEntityCert::try_from(checked).and_then(|parsed| {
             parsed
-                .verify_for_usage(&algorithms, roots, intermediates, now, usage, None, Some(&verify_issuers))
+                .verify_for_usage(
+                    &algorithms,
+                    roots,
+                    intermediates,
+                    now,
+                    usage,
+                    None,
+                    Some(&verify_issuers),
+                )
                 .map(drop)
         });
         if let Err(error) = result {
             let intermediates =
                 intermediates.iter().filter_map(|der| CertificateFields::parse(der)).collect();
-            let chain = RefusedChain { role, own: fields, intermediates, roots, algorithms: self.algorithms };
+            let chain = RefusedChain {
+                role,
+                own: fields,
+                intermediates,
+                roots,
+                algorithms: self.algorithms,
+            };
             return Err(chain.explain(&error));
         }
-        // webpki ignores keyUsage. Java checks it, so that the key of a CA, or one that is meant only for encryption, cannot log in.
+        // webpki ignores keyUsage. Java checks it, so that the key of a CA, or one that is meant
+        // only for encryption, cannot log in.
         if !fields.can_sign_handshakes() {
             return Err(refusal(
                 "its keyUsage lacks digitalSignature: use a certificate that was issued for TLS",
             ));
         }
         if !fields.has_type_for(role) {
-            return Err(refusal("its nsCertType does not allow this use: issue it again without nsCertType"));
+            return Err(refusal(
+                "its nsCertType does not allow this use: issue it again without nsCertType",
+            ));
         }
         Ok(())
     }
@@ -106,7 +134,8 @@ impl TrustStore {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         // rustls cannot parse version 1, and has no function for a bare key in TLS 1.2.
-        let Some((_, algorithms)) = self.algorithms.mapping.iter().find(|entry| entry.0 == signed.scheme)
+        let Some((_, algorithms)) =
+            self.algorithms.mapping.iter().find(|entry| entry.0 == signed.scheme)
         else {
             return Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into());
         };
@@ -136,14 +165,14 @@ impl TrustStore {
             return self.verify_tls12_signature(message, certificate, signed);
         }
         let key = public_key_of(certificate)?;
-        verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms).map_err(|error| {
-            match error {
+        verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms).map_err(
+            |error| match error {
                 Error::InvalidCertificate(_) => {
                     explain_handshake_signature(certificate, self.algorithms).into()
                 }
                 error => error,
-            }
-        })
+            },
+        )
     }
 
     /// Returns the schemes with which a peer may sign.
@@ -156,11 +185,13 @@ impl TrustStore {
 pub(super) fn public_key_of(
     certificate: &CertificateDer<'_>,
 ) -> Result<SubjectPublicKeyInfoDer<'static>, Error> {
-    let anchor = webpki::anchor_from_trusted_cert(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    let anchor =
+        webpki::anchor_from_trusted_cert(certificate).map_err(|_| CertificateError::BadEncoding)?;
     Ok(webpki::spki_for_anchor(&anchor))
 }
 
-/// Whether a certificate is known to be a CA. No other certificate may become a root, because rustls lets every root sign for any name.
+/// Whether a certificate is known to be a CA. No other certificate may become a root, because
+/// rustls lets every root sign for any name.
 ///
 /// Java: `PKIXValidator.verifyTrustAnchor`.
 fn can_be_root(certificate: &CertificateDer<'_>) -> bool {
@@ -172,7 +203,8 @@ fn can_be_root(certificate: &CertificateDer<'_>) -> bool {
     fields.can_sign_certificates()
 }
 
-/// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name, even without keyCertSign.
+/// webpki ignores keyUsage. So a peer whose own certificate has `CA:TRUE` could sign for any name,
+/// even without keyCertSign.
 ///
 /// Java: `KeyChecker.verifyCAKeyUsage`.
 fn verify_issuers(path: &VerifiedPath<'_>) -> Result<(), webpki::Error> {

@@ -60,18 +60,20 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// The CN counts only for a certificate in the trust store, because the name constraints of a CA do not cover it.
+/// The CN counts only for a certificate in the trust store, because the name constraints of a CA do
+/// not cover it.
 fn verify_name(
     certificate: &CertificateDer<'_>,
     name: &ServerName<'_>,
     is_in_truststore: bool,
 ) -> Result<(), Error> {
-    let result =
-        ParsedCertificate::try_from(certificate).and_then(|parsed| verify_server_name(&parsed, name));
+    let result = ParsedCertificate::try_from(certificate)
+        .and_then(|parsed| verify_server_name(&parsed, name));
     let Err(error) = result else { return Ok(()) };
     let fields = fields_of(certificate)?;
-    let mismatch =
-        |presented| CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into();
+    let mismatch = |presented| {
+        CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into()
+    };
     let (Some(common_name), Some(false)) = (fields.common_name(), fields.has_dns_name()) else {
         return Err(if fields.is_version_1 { mismatch(Vec::new()) } else { error });
     };
@@ -81,17 +83,20 @@ fn verify_name(
     if is_in_truststore {
         return Ok(());
     }
-    let problem = if fields.is_version_1 { "X.509 version 1" } else { "the host name only in its CN" };
+    let problem =
+        if fields.is_version_1 { "X.509 version 1" } else { "the host name only in its CN" };
     Err(refusal(format!(
-        "it has {problem}: issue it again with a subjectAltName (`openssl x509 -req -extfile`), or add this certificate \
-         itself to the trust store"
+        "it has {problem}: issue it again with a subjectAltName (`openssl x509 -req -extfile`), \
+         or add this certificate itself to the trust store"
     ))
     .into())
 }
 
 fn matches_host(pattern: &str, host: &str) -> bool {
     match pattern.strip_prefix("*.") {
-        Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
+        Some(domain) => {
+            host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain))
+        }
         None => pattern.eq_ignore_ascii_case(host),
     }
 }

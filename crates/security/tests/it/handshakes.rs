@@ -10,7 +10,9 @@ use milena_security::SecurityError;
 use milena_security::tls::{Pem, SslSettings, explain, provider, server_name, signing_key};
 use rustls::pki_types::UnixTime;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, ClientConnection, Connection, HandshakeKind, ServerConfig, ServerConnection};
+use rustls::{
+    ClientConfig, ClientConnection, Connection, HandshakeKind, ServerConfig, ServerConnection,
+};
 
 use crate::{assert_error, path, read, ssl};
 
@@ -38,10 +40,11 @@ pub(crate) fn client(trusted: &str, more: &[(&str, &str)]) -> Arc<ClientConfig> 
 
 /// The key does not have to belong to the certificate.
 pub(crate) fn server(files: &[&str]) -> Arc<ServerConfig> {
-    let pem = Pem::parse(files.iter().map(|name| read(name)).collect::<String>().as_bytes()).unwrap();
+    let pem =
+        Pem::parse(files.iter().map(|name| read(name)).collect::<String>().as_bytes()).unwrap();
     let key = signing_key(pem.private_key(None).unwrap()).unwrap();
-    let builder =
-        ServerConfig::builder_with_provider(provider().unwrap()).with_safe_default_protocol_versions();
+    let builder = ServerConfig::builder_with_provider(provider().unwrap())
+        .with_safe_default_protocol_versions();
     let identity = SingleCertAndKey::from(CertifiedKey::new(pem.certificates, key));
     let mut config = builder.unwrap().with_no_client_auth().with_cert_resolver(Arc::new(identity));
     config.max_early_data_size = 1024;
@@ -68,7 +71,9 @@ pub(crate) fn connect(
         }
     }
     assert!(ends.iter().all(|end| !end.is_handshaking()));
-    let [_, Connection::Server(server)] = ends else { unreachable!("the second end is the server") };
+    let [_, Connection::Server(server)] = ends else {
+        unreachable!("the second end is the server")
+    };
     Ok(server)
 }
 
@@ -106,8 +111,10 @@ fn security_04_chain_is_checked_without_the_name() {
 fn security_05_certificate_in_the_truststore_is_accepted() {
     for name in ["self-signed.pem", "version-1.pem", "cn-only.pem", "leaf.pem"] {
         for version in ["TLSv1.2", "TLSv1.3"] {
-            let settings = ssl(&[("truststore.location", &path(name)), ("enabled.protocols", version)]);
-            let connect = |year, host, key| connect(&client_in(year, &settings), host, &server(&[name, key]));
+            let settings =
+                ssl(&[("truststore.location", &path(name)), ("enabled.protocols", version)]);
+            let connect =
+                |year, host, key| connect(&client_in(year, &settings), host, &server(&[name, key]));
             connect(2100, "localhost", "leaf.key").expect(name);
             assert_error(connect(2100, "other", "leaf.key"), "the name `other` does not match");
             assert_error(connect(2300, "localhost", "leaf.key"), "it expired at 21");
@@ -122,7 +129,10 @@ fn security_58_version_1_is_enough_without_the_name() {
     let any_name = [("endpoint.identification.algorithm", "")];
     let server = server(&["version-1.pem", "leaf.key"]);
     connect(&client("ca.pem", &any_name), "other", &server).unwrap();
-    assert_error(connect(&client("intermediate.pem", &any_name), "other", &server), "no trusted CA");
+    assert_error(
+        connect(&client("intermediate.pem", &any_name), "other", &server),
+        "no trusted CA",
+    );
 }
 
 #[test]
@@ -138,14 +148,18 @@ fn security_05_other_odd_certificates_are_explained() {
         ("version-1.pem", "X.509 version 1: issue it again"),
         ("cn-only.pem", "only in its CN: issue it again"),
     ] {
-        assert_error(connect(&client("ca.pem", &[]), "localhost", &server(&[name, "leaf.key"])), expected);
+        assert_error(
+            connect(&client("ca.pem", &[]), "localhost", &server(&[name, "leaf.key"])),
+            expected,
+        );
     }
 }
 
 #[test]
 fn security_06_intermediate_ca_is_enough() {
     assert!(
-        connect(&client("intermediate.pem", &[]), "localhost", &server(&["leaf.pem", "leaf.key"])).is_ok()
+        connect(&client("intermediate.pem", &[]), "localhost", &server(&["leaf.pem", "leaf.key"]))
+            .is_ok()
     );
 }
 
@@ -155,11 +169,17 @@ fn security_06_truststore_replaces_the_system_roots() {
     const NAME: &str = "handshakes::security_06_truststore_replaces_the_system_roots";
     match std::env::var("MILENA_TEST_ROOTS").as_deref() {
         Ok("missing") => {
-            assert_error(ssl(&[]).client_config(), &format!("in SSL_CERT_FILE={}", path("missing")));
+            assert_error(
+                ssl(&[]).client_config(),
+                &format!("in SSL_CERT_FILE={}", path("missing")),
+            );
         }
         Ok("not-a-ca.pem") => {
             let forger = server(&["forged.pem", "leaf.key"]);
-            assert_error(connect(&client_in(2100, &ssl(&[])), "localhost", &forger), "no trusted CA");
+            assert_error(
+                connect(&client_in(2100, &ssl(&[])), "localhost", &forger),
+                "no trusted CA",
+            );
         }
         Ok(_) => {
             connect(&client_in(2100, &ssl(&[])), "localhost", &server(CHAIN)).unwrap();
@@ -177,9 +197,15 @@ fn security_06_truststore_replaces_the_system_roots() {
             ] {
                 let mut child = Command::new(std::env::current_exe().unwrap());
                 child.arg(NAME).env_remove("SSL_CERT_FILE").env_remove("SSL_CERT_DIR");
-                let output =
-                    child.env(variable, path(roots)).env("MILENA_TEST_ROOTS", roots).output().unwrap();
-                assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+                let output = child
+                    .env(variable, path(roots))
+                    .env("MILENA_TEST_ROOTS", roots)
+                    .output()
+                    .unwrap();
+                assert!(
+                    String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"),
+                    "{output:?}"
+                );
             }
         }
     }
@@ -187,7 +213,8 @@ fn security_06_truststore_replaces_the_system_roots() {
 
 #[test]
 fn security_10_certificate_is_not_sent_without_a_request() {
-    let identity = [("keystore.key", &*read("leaf.key")), ("keystore.certificate.chain", &*read("leaf.pem"))];
+    let identity =
+        [("keystore.key", &*read("leaf.key")), ("keystore.certificate.chain", &*read("leaf.pem"))];
     assert!(
         connect(&client("ca.pem", &identity), "localhost", &server(CHAIN))
             .unwrap()
@@ -199,8 +226,10 @@ fn security_10_certificate_is_not_sent_without_a_request() {
 #[test]
 fn security_10_certificate_is_sent_only_if_its_ca_is_named() {
     let chain = read("leaf.pem") + &read("intermediate.pem");
-    let client =
-        client("ca.pem", &[("keystore.key", &read("leaf.key")), ("keystore.certificate.chain", &chain)]);
+    let client = client(
+        "ca.pem",
+        &[("keystore.key", &read("leaf.key")), ("keystore.certificate.chain", &chain)],
+    );
     for (names, is_sent) in [
         (&[][..], true),
         (&["CN=Other", "CN=Test intermediate"], true),
@@ -212,16 +241,22 @@ fn security_10_certificate_is_sent_only_if_its_ca_is_named() {
         let encode = |name: &&str| name.parse::<x509_cert::name::Name>().unwrap().to_der().unwrap();
         let encoded: Vec<_> = names.iter().map(encode).collect();
         let named: Vec<_> = encoded.iter().map(Vec::as_slice).collect();
-        assert_eq!(client.client_auth_cert_resolver.resolve(&named, &[]).is_some(), is_sent, "{names:?}");
+        assert_eq!(
+            client.client_auth_cert_resolver.resolve(&named, &[]).is_some(),
+            is_sent,
+            "{names:?}"
+        );
     }
 }
 
 #[test]
 fn security_13_session_is_resumed_without_early_data() {
     let (client, first, restarted) = (client("ca.pem", &[]), server(CHAIN), server(CHAIN));
-    for (server, kind) in
-        [(&first, HandshakeKind::Full), (&first, HandshakeKind::Resumed), (&restarted, HandshakeKind::Full)]
-    {
+    for (server, kind) in [
+        (&first, HandshakeKind::Full),
+        (&first, HandshakeKind::Resumed),
+        (&restarted, HandshakeKind::Full),
+    ] {
         let mut connection = connect(&client, "localhost", server).unwrap();
         assert_eq!(connection.handshake_kind(), Some(kind));
         assert!(connection.early_data().is_none());
@@ -230,11 +265,13 @@ fn security_13_session_is_resumed_without_early_data() {
 
 #[test]
 fn security_65_cipher_suites_have_their_iana_names() {
-    for (name, id) in
-        [("TLS_CHACHA20_POLY1305_SHA256", 0x1303), ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", 0xc02c)]
-    {
+    for (name, id) in [
+        ("TLS_CHACHA20_POLY1305_SHA256", 0x1303),
+        ("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", 0xc02c),
+    ] {
         let connection =
-            connect(&client("ca.pem", &[("cipher.suites", name)]), "localhost", &server(CHAIN)).unwrap();
+            connect(&client("ca.pem", &[("cipher.suites", name)]), "localhost", &server(CHAIN))
+                .unwrap();
         assert_eq!(u16::from(connection.negotiated_cipher_suite().unwrap().suite()), id);
         assert_error(ssl(&[]).set("ssl.cipher.suites", "AES128-SHA"), name);
     }

@@ -20,9 +20,14 @@ const LONG: Duration = Duration::from_secs(60);
 const CERTIFICATE: &str = "not-a-ca.pem";
 
 /// Passes one connection to `handle`. Returns the address of the server.
-fn serve<T: Send + 'static>(handle: impl FnOnce(TcpStream) -> T + Send + 'static) -> (String, JoinHandle<T>) {
+fn serve<T: Send + 'static>(
+    handle: impl FnOnce(TcpStream) -> T + Send + 'static,
+) -> (String, JoinHandle<T>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    (listener.local_addr().unwrap().to_string(), thread::spawn(move || handle(listener.accept().unwrap().0)))
+    (
+        listener.local_addr().unwrap().to_string(),
+        thread::spawn(move || handle(listener.accept().unwrap().0)),
+    )
 }
 
 fn read_head(stream: &mut dyn Read) -> io::Result<String> {
@@ -34,15 +39,20 @@ fn read_head(stream: &mut dyn Read) -> io::Result<String> {
     Ok(head)
 }
 
-/// Responds with `hello`, without a length and without close_notify. Returns the head of the request.
+/// Responds with `hello`, without a length and without close_notify. Returns the head of the
+/// request.
 fn respond_with_tls(socket: TcpStream) -> io::Result<String> {
-    let settings =
-        ssl(&[("keystore.key", &read("leaf.key")), ("keystore.certificate.chain", &read(CERTIFICATE))]);
+    let settings = ssl(&[
+        ("keystore.key", &read("leaf.key")),
+        ("keystore.certificate.chain", &read(CERTIFICATE)),
+    ]);
     let config = ServerConfig::builder_with_provider(provider().unwrap())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(settings.identity().unwrap().unwrap())));
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(
+            settings.identity().unwrap().unwrap(),
+        )));
     let mut stream = StreamOwned::new(ServerConnection::new(Arc::new(config)).unwrap(), socket);
     let head = read_head(&mut stream)?;
     stream.write_all(b"HTTP/1.1 200 OK\r\n\r\nhello")?;
@@ -50,12 +60,19 @@ fn respond_with_tls(socket: TcpStream) -> io::Result<String> {
 }
 
 fn get(url: &str, read_timeout: Duration) -> Result<HttpResponse, SecurityError> {
-    HttpClient::new(url, &ssl(&[("truststore.certificates", &read(CERTIFICATE))]), LONG, read_timeout)?.get()
+    HttpClient::new(
+        url,
+        &ssl(&[("truststore.certificates", &read(CERTIFICATE))]),
+        LONG,
+        read_timeout,
+    )?
+    .get()
 }
 
 fn get_response(bytes: impl Into<Vec<u8>>) -> Result<HttpResponse, SecurityError> {
     let bytes = bytes.into();
-    let (address, _) = serve(move |mut socket| read_head(&mut socket).and_then(|_| socket.write_all(&bytes)));
+    let (address, _) =
+        serve(move |mut socket| read_head(&mut socket).and_then(|_| socket.write_all(&bytes)));
     get(&format!("http://{address}/?key=s3cret"), LONG)
 }
 
@@ -99,7 +116,8 @@ fn single_bytes_do_not_extend_the_timeout() {
     let (address, _) = serve(|mut socket| -> io::Result<()> {
         read_head(&mut socket)?;
         socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
-        // The pause between two bytes is a read, which ends early when the client closes the connection.
+        // The pause between two bytes is a read, which ends early when the client closes the
+        // connection.
         socket.set_read_timeout(Some(Duration::from_millis(10)))?;
         while socket.read(&mut [0]).is_err() {
             socket.write_all(b"x")?;
@@ -113,7 +131,10 @@ fn single_bytes_do_not_extend_the_timeout() {
 fn wrong_certificate_is_a_final_error() {
     let (address, _) = serve(respond_with_tls);
     let error = get(&format!("https://{address}"), LONG).unwrap_err();
-    assert!(!error.is_retriable() && error.to_string().contains("does not match its names"), "{error}");
+    assert!(
+        !error.is_retriable() && error.to_string().contains("does not match its names"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -122,14 +143,16 @@ fn caller_can_be_on_a_runtime() {
     runtime.block_on(async { get_response("HTTP/1.1 200 OK\r\n\r\n") }).unwrap();
 }
 
-/// The environment belongs to the process, so the request runs in a child. Returns the child's output.
+/// The environment belongs to the process, so the request runs in a child. Returns the child's
+/// output.
 fn get_in_child(url: &str, variables: &[(&str, &str)]) -> String {
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.args(["--exact", "http::child_gets_the_url", "--nocapture"]);
     for name in ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"] {
         child.env_remove(name);
     }
-    let output = child.env("MILENA_TEST_URL", url).envs(variables.iter().copied()).output().unwrap();
+    let output =
+        child.env("MILENA_TEST_URL", url).envs(variables.iter().copied()).output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }
 
@@ -137,7 +160,10 @@ fn get_in_child(url: &str, variables: &[(&str, &str)]) -> String {
 #[allow(clippy::print_stdout, reason = "the parent reads it")]
 fn child_gets_the_url() {
     if let Ok(url) = std::env::var("MILENA_TEST_URL") {
-        println!("{:?}", get(&url, LONG).map(|response| String::from_utf8(response.body.expose().clone())));
+        println!(
+            "{:?}",
+            get(&url, LONG).map(|response| String::from_utf8(response.body.expose().clone()))
+        );
     }
 }
 
@@ -148,18 +174,21 @@ fn https_goes_through_the_proxy() {
         let head = read_head(&mut client).unwrap();
         let mut server = TcpStream::connect(server_address).unwrap();
         client.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n").unwrap();
-        let (mut from_client, mut to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+        let (mut from_client, mut to_server) =
+            (client.try_clone().unwrap(), server.try_clone().unwrap());
         thread::spawn(move || io::copy(&mut from_client, &mut to_server));
         io::copy(&mut server, &mut client).unwrap();
         client.shutdown(std::net::Shutdown::Write).unwrap();
         head
     });
-    let variables = [("HTTPS_PROXY", &*format!("http://id:secret@{address}")), ("NO_PROXY", "other")];
+    let variables =
+        [("HTTPS_PROXY", &*format!("http://id:secret@{address}")), ("NO_PROXY", "other")];
     let output = get_in_child("https://guest/keys", &variables);
     assert!(output.contains("hello"), "{output}");
     assert_eq!(
         proxy.join().unwrap(),
-        "CONNECT guest:443 HTTP/1.1\r\nHost: guest:443\r\nProxy-Authorization: Basic aWQ6c2VjcmV0\r\n\r\n"
+        "CONNECT guest:443 HTTP/1.1\r\nHost: guest:443\r\nProxy-Authorization: Basic \
+         aWQ6c2VjcmV0\r\n\r\n"
     );
     let request = server.join().unwrap().unwrap();
     assert!(
@@ -170,12 +199,16 @@ fn https_goes_through_the_proxy() {
 
 #[test]
 fn proxy_errors_do_not_contain_its_password() {
-    let (address, _) =
-        serve(|mut client| read_head(&mut client).and_then(|_| client.write_all(b"HTTP/1.1 407 No\r\n\r\n")));
+    let (address, _) = serve(|mut client| {
+        read_head(&mut client).and_then(|_| client.write_all(b"HTTP/1.1 407 No\r\n\r\n"))
+    });
     let unsupported = "HTTPS_PROXY is not supported";
-    for (scheme, expected) in [("http", "HTTP 407"), ("socks5", unsupported), ("ftp", unsupported)] {
-        let output =
-            get_in_child("https://guest", &[("https_proxy", &format!("{scheme}://id:s3cret@{address}"))]);
+    for (scheme, expected) in [("http", "HTTP 407"), ("socks5", unsupported), ("ftp", unsupported)]
+    {
+        let output = get_in_child(
+            "https://guest",
+            &[("https_proxy", &format!("{scheme}://id:s3cret@{address}"))],
+        );
         assert!(output.contains(expected) && !output.contains("s3cret"), "{output}");
     }
 }

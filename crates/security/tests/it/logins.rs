@@ -17,8 +17,11 @@ use crate::{assert_error, path};
 
 #[test]
 fn security_18_plain_message_is_utf8() {
-    let message =
-        PlainMessage { authzid: String::new(), user: "žofie".to_owned(), password: "hé slo".into() };
+    let message = PlainMessage {
+        authzid: String::new(),
+        user: "žofie".to_owned(),
+        password: "hé slo".into(),
+    };
     assert_eq!(message.encode().expose(), "\0žofie\0hé slo".as_bytes());
 }
 
@@ -77,7 +80,8 @@ fn security_21_extensions_follow_the_token() {
 #[test]
 fn security_24_assertion_has_template_claims_and_times() {
     let template = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&template, r#"{"header": {"kid": "k"}, "payload": {"iss": "old", "team": 7}}"#).unwrap();
+    std::fs::write(&template, r#"{"header": {"kid": "k"}, "payload": {"iss": "old", "team": 7}}"#)
+        .unwrap();
     let create = |algorithm: &str, key| {
         let signer = AssertionSigner {
             algorithm: algorithm.to_owned(),
@@ -91,10 +95,15 @@ fn security_24_assertion_has_template_claims_and_times() {
         };
         Assertion::Signed(signer).create()
     };
-    for (algorithm, key, signature_size) in [("RS256", "rsa-2048.key", 256), ("ES256", "aes.key", 64)] {
+    for (algorithm, key, signature_size) in
+        [("RS256", "rsa-2048.key", 256), ("ES256", "aes.key", 64)]
+    {
         let assertion = create(algorithm, key).unwrap();
-        let parts: Vec<_> =
-            assertion.expose().split('.').map(|part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap()).collect();
+        let parts: Vec<_> = assertion
+            .expose()
+            .split('.')
+            .map(|part| BASE64_URL_SAFE_NO_PAD.decode(part).unwrap())
+            .collect();
         let [header, claims, signature] = &parts[..] else { panic!("{} parts", parts.len()) };
         let [header, mut claims] =
             [header, claims].map(|part| serde_json::from_slice::<Value>(part).unwrap());
@@ -128,7 +137,8 @@ fn jaas_file_is_split_into_its_modules() {
         Empty {};
         public.KafkaServer { a.PlainLoginModule required; };"#;
     let modules = jaas::parse_file(text).unwrap();
-    let found: Vec<_> = modules.iter().map(|module| (&*module.entry, &**module.text.expose())).collect();
+    let found: Vec<_> =
+        modules.iter().map(|module| (&*module.entry, &**module.text.expose())).collect();
     let expected = [
         ("KafkaServer", r#"a.PlainLoginModule required user_a="};";"#),
         ("KafkaServer", "a.ScramLoginModule required;"),
@@ -153,7 +163,10 @@ fn security_32_jaas_error_has_only_the_position() {
         ("M required p=secret", "an option or `;` at character 20"),
         ("M required p=my secret;", "`=` at character 23"),
         ("M required p=\"secret;", "a closing quote for the value at character 14"),
-        ("M required; N required;", "only one login module, but the text continues at character 13"),
+        (
+            "M required; N required;",
+            "only one login module, but the text continues at character 13",
+        ),
     ] {
         let error = LoginModule::parse(text).unwrap_err().to_string();
         assert_eq!(error, format!("invalid sasl.jaas.config: expected {expected}"));

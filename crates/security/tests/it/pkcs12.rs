@@ -27,11 +27,13 @@ fn security_09_pkcs12_of_openssl_and_keytool_is_read() {
         ("keytool", PASSWORD),
     ] {
         let file = path(&format!("unusual/{name}.p12"));
-        let identity =
-            |password| ssl(&[("keystore.location", &file), ("keystore.password", password)]).identity();
+        let identity = |password| {
+            ssl(&[("keystore.location", &file), ("keystore.password", password)]).identity()
+        };
         assert_eq!(identity(password).expect(name).unwrap().cert, chain);
         assert_error(identity("other"), "store is wrong");
-        let trusted = ssl(&[("truststore.location", &file), ("truststore.password", password)]).truststore();
+        let trusted =
+            ssl(&[("truststore.location", &file), ("truststore.password", password)]).truststore();
         assert_eq!(trusted.unwrap().unwrap(), chain[..1]);
     }
     let unmarked = store(std::fs::read(path("unusual/cas.p12")).unwrap());
@@ -48,7 +50,8 @@ fn security_62_changed_byte_never_panics() {
             changed[*index] ^= 1 << (index % 8);
             store(changed).truststore().is_err()
         };
-        let (refused, read): (Vec<_>, Vec<_>) = (0..bytes.len()).step_by(step).partition(is_refused);
+        let (refused, read): (Vec<_>, Vec<_>) =
+            (0..bytes.len()).step_by(step).partition(is_refused);
         assert!(!refused.is_empty() && (name == "no-mac" || read.is_empty()), "{name}: {read:?}");
     }
 }
@@ -86,9 +89,11 @@ fn pbes2_with(kdf: &[u8]) -> Vec<u8> {
 /// Returns a store whose key has this algorithm. The algorithm is hidden in an encrypted part.
 fn store_with_hidden(algorithm: &[u8]) -> SslSettings {
     let bag = typed(".12.10.1.2", &[&tagged(true, &sequence(&[algorithm, &octets(&[0; 256])]))]);
-    let scheme = pbes2::Parameters::generate_pbkdf2_sha256_aes256cbc(2, b"saltsalt", [0; 16]).unwrap();
+    let scheme =
+        pbes2::Parameters::generate_pbkdf2_sha256_aes256cbc(2, b"saltsalt", [0; 16]).unwrap();
     let encrypted = scheme.encrypt(PASSWORD, &sequence(&[&bag])).unwrap();
-    let content = typed(".7.1", &[&typed(".5.13", &[&scheme.to_der().unwrap()]), &tagged(false, &encrypted)]);
+    let content =
+        typed(".7.1", &[&typed(".5.13", &[&scheme.to_der().unwrap()]), &tagged(false, &encrypted)]);
     let part = typed(".7.6", &[&tagged(true, &sequence(&[&number(0), &content]))]);
     store(sequence(&[&number(3), &typed(".7.1", &[&tagged(true, &octets(&sequence(&[&part])))])]))
 }

@@ -14,11 +14,15 @@ fn certificates(text: &str) -> Vec<rustls::pki_types::CertificateDer<'static>> {
 fn security_07_key_and_chain_can_have_any_order() {
     let [key, leaf, issuer] = ["leaf.key", "leaf.pem", "intermediate.pem"].map(read);
     let file = tempfile::NamedTempFile::new().unwrap();
-    for text in [format!("{key}{leaf}{issuer}"), format!("{issuer}{leaf}{key}").replace('\n', " ")] {
+    for text in [format!("{key}{leaf}{issuer}"), format!("{issuer}{leaf}{key}").replace('\n', " ")]
+    {
         std::fs::write(&file, &text).unwrap();
         let in_memory = ssl(&[("keystore.key", &text), ("keystore.certificate.chain", &text)]);
         for settings in [in_memory, ssl(&[("keystore.location", file.path().to_str().unwrap())])] {
-            assert_eq!(settings.identity().unwrap().unwrap().cert, certificates(&format!("{leaf}{issuer}")));
+            assert_eq!(
+                settings.identity().unwrap().unwrap().cert,
+                certificates(&format!("{leaf}{issuer}"))
+            );
         }
     }
 }
@@ -45,7 +49,8 @@ fn security_07_incomplete_or_double_stores_are_refused() {
 }
 
 fn load_key(text: &str, password: Option<&str>) -> Result<(), milena_security::SecurityError> {
-    signing_key(Pem::parse(text.as_bytes())?.private_key(password.map(Secret::from).as_ref())?).map(drop)
+    signing_key(Pem::parse(text.as_bytes())?.private_key(password.map(Secret::from).as_ref())?)
+        .map(drop)
 }
 
 #[test]
@@ -60,7 +65,10 @@ fn security_08_each_key_problem_has_its_own_error() {
     let key = read("aes.key");
     assert_error(load_key(&key, None), "password is missing");
     assert_error(load_key(&key, Some("other")), "password of the private key is wrong");
-    assert_error(load_key(&key.replace(key.lines().nth(3).unwrap(), ""), Some("key-password")), "is damaged");
+    assert_error(
+        load_key(&key.replace(key.lines().nth(3).unwrap(), ""), Some("key-password")),
+        "is damaged",
+    );
     assert_error(load_key(&read("rsa-1024.key"), None), "at least 2048 bits");
 }
 

@@ -1,4 +1,5 @@
-//! Certificates that Java accepts and rustls alone does not. `certificates/unusual/generate.sh` describes them.
+//! Certificates that Java accepts and rustls alone does not. `certificates/unusual/generate.sh`
+//! describes them.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::{assert_error, read, ssl};
 
 const VERSIONS: [&str; 2] = ["TLSv1.3", "TLSv1.2"];
 /// The certificates whose chain needs more than the provider and webpki have.
-const ACCEPTED_CHAINS: [&str; 5] = ["ca-true", "version-1", "of-p521-ca", "of-p521-ca-sha512", "of-pss-ca"];
+const ACCEPTED_CHAINS: [&str; 5] =
+    ["ca-true", "version-1", "of-p521-ca", "of-p521-ca-sha512", "of-pss-ca"];
 
 fn chain(name: &str) -> Vec<CertificateDer<'static>> {
     Pem::parse(read(&format!("unusual/{name}.pem")).as_bytes()).unwrap().certificates
@@ -24,7 +26,8 @@ fn server_with(certificate: &str, key: &str) -> Arc<ServerConfig> {
 }
 
 fn connect_with(version: &str, server: &Arc<ServerConfig>) -> milena_security::Result<()> {
-    connect(&client("unusual/cas.pem", &[("enabled.protocols", version)]), "localhost", server).map(drop)
+    connect(&client("unusual/cas.pem", &[("enabled.protocols", version)]), "localhost", server)
+        .map(drop)
 }
 
 fn start_of(year: u64) -> UnixTime {
@@ -37,7 +40,12 @@ fn verify(
     year: u64,
 ) -> Result<(), CertificateError> {
     let now = start_of(year);
-    TrustStore::new(trusted, &provider().unwrap()).verify_chain(PeerRole::Client, &chain[0], &chain[1..], now)
+    TrustStore::new(trusted, &provider().unwrap()).verify_chain(
+        PeerRole::Client,
+        &chain[0],
+        &chain[1..],
+        now,
+    )
 }
 
 #[test]
@@ -46,8 +54,15 @@ fn security_58_unusual_chain_needs_its_ca_and_its_dates() {
         let verify_in = |year| verify(chain("cas"), &chain(name), year);
         assert_eq!(verify_in(2100), Ok(()), "{name}");
         assert!(matches!(verify_in(2300), Err(CertificateError::ExpiredContext { .. })), "{name}");
-        assert!(matches!(verify_in(2000), Err(CertificateError::NotValidYetContext { .. })), "{name}");
-        assert_eq!(verify(chain("p256"), &chain(name), 2100), Err(CertificateError::UnknownIssuer), "{name}");
+        assert!(
+            matches!(verify_in(2000), Err(CertificateError::NotValidYetContext { .. })),
+            "{name}"
+        );
+        assert_eq!(
+            verify(chain("p256"), &chain(name), 2100),
+            Err(CertificateError::UnknownIssuer),
+            "{name}"
+        );
     }
 }
 
@@ -62,7 +77,8 @@ fn odd_serial_numbers_names_and_extensions_are_accepted() {
     }
 }
 
-/// webpki does not read the dates of a root, so it would let this certificate sign, whatever its basicConstraints say.
+/// webpki does not read the dates of a root, so it would let this certificate sign, whatever its
+/// basicConstraints say.
 #[test]
 fn security_58_certificate_that_cannot_be_decoded_is_no_root() {
     let [leaf, .., root] = &chain("odd-fields")[..] else { panic!("the file has no leaf") };
@@ -82,7 +98,10 @@ fn security_58_no_byte_of_an_unusual_certificate_can_change() {
         for index in 0..own.len() {
             let mut changed = own.to_vec();
             changed[index] ^= 1 << (index % 8);
-            assert!(verify(vec![ca.clone()], &[changed.into()], 2100).is_err(), "{name}, byte {index}");
+            assert!(
+                verify(vec![ca.clone()], &[changed.into()], 2100).is_err(),
+                "{name}, byte {index}"
+            );
         }
     }
 }
@@ -129,7 +148,8 @@ fn security_58_server_with_ca_true_needs_its_name_and_key() {
             "a signature is wrong",
         );
     }
-    let other_name = connect(&client("unusual/cas.pem", &[]), "other", &server_with("ca-true", "p256"));
+    let other_name =
+        connect(&client("unusual/cas.pem", &[]), "other", &server_with("ca-true", "p256"));
     assert_error(other_name, "the name `other` does not match");
 }
 
@@ -153,8 +173,13 @@ fn security_59_server_can_have_a_p521_or_pss_key() {
         [("p521", "TLSv1.3"), ("p521", "TLSv1.2"), ("pss", "TLSv1.3"), ("pss-sha384", "TLSv1.3")]
     {
         connect_with(version, &server_with(name, name)).expect(name);
-        let (key, chain) = (read(&format!("unusual/{name}.key")), read(&format!("unusual/{name}.pem")));
-        assert!(ssl(&[("keystore.key", &key), ("keystore.certificate.chain", &chain)]).identity().is_ok());
+        let (key, chain) =
+            (read(&format!("unusual/{name}.key")), read(&format!("unusual/{name}.pem")));
+        assert!(
+            ssl(&[("keystore.key", &key), ("keystore.certificate.chain", &chain)])
+                .identity()
+                .is_ok()
+        );
     }
 }
 
@@ -169,7 +194,10 @@ fn security_59_handshake_with_another_key_is_refused() {
     for (certificate, key) in
         [("p521", "p256"), ("p256", "p521"), ("pss", "pss-sha384"), ("pss-sha384", "pss")]
     {
-        assert_error(connect_with("TLSv1.3", &server_with(certificate, key)), "a signature is wrong");
+        assert_error(
+            connect_with("TLSv1.3", &server_with(certificate, key)),
+            "a signature is wrong",
+        );
     }
     assert_error(connect_with("TLSv1.2", &server_with("p256", "p521")), "a signature is wrong");
 }
@@ -185,10 +213,14 @@ fn security_59_pss_key_signs_only_with_its_own_schemes() {
 #[test]
 fn security_59_p521_exchange_needs_a_point_on_the_curve() {
     let provider = provider().unwrap();
-    let group = provider.kx_groups.iter().find(|group| group.name() == NamedGroup::secp521r1).unwrap();
+    let group =
+        provider.kx_groups.iter().find(|group| group.name() == NamedGroup::secp521r1).unwrap();
     let first = group.start().unwrap();
     let mut second = group.start_and_complete(first.pub_key()).unwrap();
-    assert_eq!(first.complete(&second.pub_key).unwrap().secret_bytes(), second.secret.secret_bytes());
+    assert_eq!(
+        first.complete(&second.pub_key).unwrap().secret_bytes(),
+        second.secret.secret_bytes()
+    );
     second.pub_key[100] ^= 1;
     for point in [&second.pub_key[..], &[0], &[]] {
         assert!(group.start().unwrap().complete(point).is_err());
@@ -203,12 +235,14 @@ fn security_60_error_names_the_certificate_and_the_way_out() {
         ("of-weak-ca", "its CA `weak-ca` has an RSA key of 1024 bits"),
         (
             "of-ed448-ca",
-            "its CA `ed448-ca` has a key of Ed448, which is not supported: use a CA whose key is RSA",
+            "its CA `ed448-ca` has a key of Ed448, which is not supported: use a CA whose key is \
+             RSA",
         ),
         ("rsa-1024", "it has an RSA key of 1024 bits"),
         (
             "secp256k1",
-            "it has a key of secp256k1, which is not supported: issue it again for a key that is RSA",
+            "it has a key of secp256k1, which is not supported: issue it again for a key that is \
+             RSA",
         ),
     ] {
         for version in VERSIONS {
@@ -229,8 +263,9 @@ fn security_60_ca_with_p521_is_named_without_the_feature() {
         .collect::<Vec<_>>()
         .leak();
     let store = TrustStore::new(chain("cas"), &provider);
-    let error =
-        store.verify_chain(PeerRole::Server, &chain("of-p521-ca")[0], &[], start_of(2100)).unwrap_err();
+    let error = store
+        .verify_chain(PeerRole::Server, &chain("of-p521-ca")[0], &[], start_of(2100))
+        .unwrap_err();
     assert_error(
         Err::<(), _>(explain(&io::Error::other(Error::from(error))).unwrap()),
         "its CA `p521-ca` has a P-521 key",

@@ -8,7 +8,9 @@ use milena_protocol::messages::{
     ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslAuthenticateResponse,
     SaslHandshakeRequest,
 };
-use milena_protocol::{Decoder, ErrorCode, Message, Request, decode_response_header, encode_request};
+use milena_protocol::{
+    Decoder, ErrorCode, Message, Request, decode_response_header, encode_request,
+};
 use milena_security::hash::Hash;
 use milena_security::login::unsecured_jwt;
 use milena_security::sasl::scram::{ScramChallenge, ScramClient, ScramKeys, salt_from};
@@ -16,8 +18,8 @@ use milena_security::{Result, Secret, SecretBytes};
 use serde_json::json;
 
 use crate::{
-    CredentialStore, ListenerSettings, LoginContext, LoginStep, SMALL_FRAME_BYTES, SaslServerAuthenticator,
-    SaslServerConfig, ScramCredential,
+    CredentialStore, ListenerSettings, LoginContext, LoginStep, SMALL_FRAME_BYTES,
+    SaslServerAuthenticator, SaslServerConfig, ScramCredential,
 };
 
 /// The wall clock when a test starts, in seconds.
@@ -80,7 +82,8 @@ impl TestConnection {
 
     fn receive(&mut self, frame: &Bytes) -> LoginStep {
         let now_ms = NOW * 1_000 + self.elapsed.as_millis() as i64;
-        let context = LoginContext { now: self.opened_at + self.elapsed, now_ms, credentials: &OnlyAda };
+        let context =
+            LoginContext { now: self.opened_at + self.elapsed, now_ms, credentials: &OnlyAda };
         match self.authenticator.receive(frame, &context) {
             LoginStep::Check(check) => self.authenticator.resume(check.run(), &context),
             step => step,
@@ -93,7 +96,8 @@ impl TestConnection {
 
     fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let step = self.send(version, request);
-        let (LoginStep::Respond(frame) | LoginStep::Fail { response: Some(frame), .. }) = step else {
+        let (LoginStep::Respond(frame) | LoginStep::Fail { response: Some(frame), .. }) = step
+        else {
             panic!("{step:?}")
         };
         let mut decoder = Decoder::new(frame.to_bytes().slice(4..));
@@ -112,8 +116,9 @@ impl TestConnection {
 
     /// Returns the lifetime of the session, or the reason in the broker's log.
     pub(crate) fn bearer(&mut self, token: &Secret) -> std::result::Result<i64, String> {
-        let response =
-            self.choose("OAUTHBEARER").token(format!("n,,\x01auth=Bearer {}\x01\x01", token.expose()));
+        let response = self
+            .choose("OAUTHBEARER")
+            .token(format!("n,,\x01auth=Bearer {}\x01\x01", token.expose()));
         assert_eq!(response.error_code, ErrorCode::NONE);
         if response.auth_bytes.is_empty() {
             return Ok(response.session_lifetime_ms);
@@ -161,7 +166,10 @@ fn security_36_api_versions_is_served_once() {
 fn security_36_other_requests_close_an_unfinished_login() {
     assert!(!TestConnection::new().is_served());
     assert!(!TestConnection::new().choose("PLAIN").is_served());
-    assert!(matches!(TestConnection::new().send(2, &authenticate("\0ada\0right")), LoginStep::Close(_)));
+    assert!(matches!(
+        TestConnection::new().send(2, &authenticate("\0ada\0right")),
+        LoginStep::Close(_)
+    ));
     let mut connection = TestConnection::new();
     connection.scram_challenge("ada");
     assert!(!connection.is_served());
@@ -176,7 +184,9 @@ fn security_36_unknown_mechanism_gets_the_enabled_ones() {
 
 #[test]
 fn security_67_failed_login_gets_no_second_attempt() {
-    for message in ["\0ada\0wrong", "\0ada\0other", "\0eve\0right", "\0ada\0", "bob\0ada\0right", "ada", ""] {
+    for message in
+        ["\0ada\0wrong", "\0ada\0other", "\0eve\0right", "\0ada\0", "bob\0ada\0right", "ada", ""]
+    {
         let mut connection = TestConnection::new();
         assert_eq!(connection.choose("PLAIN").token(message).error_code, FAILED, "{message:?}");
         assert!(matches!(connection.send(1, &handshake("PLAIN")), LoginStep::Close(_)));
@@ -186,8 +196,14 @@ fn security_67_failed_login_gets_no_second_attempt() {
 #[test]
 fn security_37_only_a_bearer_token_may_be_large() {
     assert_eq!(TestConnection::new().authenticator.frame_limit(), Some(SMALL_FRAME_BYTES));
-    assert_eq!(TestConnection::new().choose("PLAIN").authenticator.frame_limit(), Some(SMALL_FRAME_BYTES));
-    assert_eq!(TestConnection::new().choose("OAUTHBEARER").authenticator.frame_limit(), Some(512 * 1024));
+    assert_eq!(
+        TestConnection::new().choose("PLAIN").authenticator.frame_limit(),
+        Some(SMALL_FRAME_BYTES)
+    );
+    assert_eq!(
+        TestConnection::new().choose("OAUTHBEARER").authenticator.frame_limit(),
+        Some(512 * 1024)
+    );
 }
 
 #[test]
@@ -197,7 +213,10 @@ fn security_38_unknown_user_looks_like_a_wrong_password() {
         let challenge = connection.scram_challenge(user);
         let response = connection.token(challenge.final_message(&keys("wrong")));
         assert_eq!(response.error_code, FAILED);
-        assert!(challenge.salt.iter().all(u8::is_ascii_alphanumeric), "like the salts of Java's tools");
+        assert!(
+            challenge.salt.iter().all(u8::is_ascii_alphanumeric),
+            "like the salts of Java's tools"
+        );
         (challenge.salt, (challenge.iterations, response))
     };
     assert_eq!(attempt("eve").1, attempt("ada").1);
@@ -260,7 +279,10 @@ fn security_40_second_login_starts_a_new_session() {
         assert_eq!(connection.choose("PLAIN").token("ada\0ada\0right").session_lifetime_ms, 60_000);
         assert!(connection.is_served());
     }
-    assert!(!connection.choose("PLAIN").is_served(), "an unfinished login does not extend the session");
+    assert!(
+        !connection.choose("PLAIN").is_served(),
+        "an unfinished login does not extend the session"
+    );
 }
 
 #[test]
@@ -280,7 +302,10 @@ fn security_40_second_login_keeps_user_and_mechanism() {
 #[test]
 fn security_43_login_with_a_delegation_token_fails() {
     assert_eq!(
-        TestConnection::new().choose("SCRAM-SHA-512").token("n,,n=ada,r=x,tokenauth=true").error_code,
+        TestConnection::new()
+            .choose("SCRAM-SHA-512")
+            .token("n,,n=ada,r=x,tokenauth=true")
+            .error_code,
         FAILED
     );
 }

@@ -96,7 +96,8 @@ fn security_39_each_claim_is_checked() {
 fn security_39_forged_tokens_are_refused() {
     let (key, _file, listener) = provider();
     let with_part = |index: usize, text: &str| {
-        let mut parts: Vec<String> = key.sign(&claims()).expose().split('.').map(str::to_owned).collect();
+        let mut parts: Vec<String> =
+            key.sign(&claims()).expose().split('.').map(str::to_owned).collect();
         parts[index] = BASE64_URL_SAFE_NO_PAD.encode(text);
         Secret::new(parts.join("."))
     };
@@ -149,14 +150,25 @@ fn security_39_rsa_keys_come_over_https() {
     let serving = std::thread::spawn(move || {
         let mut stream = StreamOwned::new(tls, socket.accept().unwrap().0);
         BufReader::new(&mut stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{OPENSSL_JWKS}", OPENSSL_JWKS.len())
-            .unwrap();
+        write!(
+            stream,
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{OPENSSL_JWKS}",
+            OPENSSL_JWKS.len()
+        )
+        .unwrap();
     });
-    let jaas = format!("OAuthBearerLoginModule required ssl.truststore.certificates={:?};", ca.certificate());
+    let jaas = format!(
+        "OAuthBearerLoginModule required ssl.truststore.certificates={:?};",
+        ca.certificate()
+    );
     let listener = listener_at(&url, &[("oauthbearer.sasl.jaas.config", &jaas)]).unwrap();
     serving.join().unwrap();
-    for token in serde_json::from_str::<Value>(OPENSSL_JWKS).unwrap()["tokens"].as_array().unwrap() {
-        assert_eq!(TestConnection::to(&listener).bearer(&token.as_str().unwrap().into()), Ok(60_000));
+    for token in serde_json::from_str::<Value>(OPENSSL_JWKS).unwrap()["tokens"].as_array().unwrap()
+    {
+        assert_eq!(
+            TestConnection::to(&listener).bearer(&token.as_str().unwrap().into()),
+            Ok(60_000)
+        );
     }
 }
 
@@ -168,12 +180,20 @@ fn security_39_listener_needs_keys_audience_and_issuer() {
             format!("sasl.oauthbearer.expected.{claim}"),
             format!("sasl.oauthbearer.allow.unverified.{claim}"),
         );
-        assert!(listener_at(&url_of(&file), &[(&expected, "")]).unwrap_err().to_string().contains(&allow));
+        assert!(
+            listener_at(&url_of(&file), &[(&expected, "")])
+                .unwrap_err()
+                .to_string()
+                .contains(&allow)
+        );
         listener_at(&url_of(&file), &[(&expected, ""), (&allow, "true")]).unwrap();
     }
     for url in ["", "file:/missing"] {
         assert!(
-            listener_at(url, &[]).unwrap_err().to_string().contains("sasl.oauthbearer.jwks.endpoint.url")
+            listener_at(url, &[])
+                .unwrap_err()
+                .to_string()
+                .contains("sasl.oauthbearer.jwks.endpoint.url")
         );
     }
 }

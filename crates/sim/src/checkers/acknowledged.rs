@@ -1,5 +1,5 @@
-//! Checks that the result of each record is true: an acknowledged one was committed at its offset, and a failed one that claims to be
-//! unwritten was never committed.
+//! Checks that the result of each record is true: an acknowledged one was committed at its offset,
+//! and a failed one that claims to be unwritten was never committed.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +16,23 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for (id, sent) in &history.sent {
         let Some(conditions) = conditions.get(&id.producer) else { continue };
         let places = found.get(id).map_or(&[][..], Vec::as_slice);
-        let violation =
-            judge(sent, places, conditions).map(|kind| format!("{kind}: {id:?} is at {places:?}: {sent:?}"));
+        let violation = judge(sent, places, conditions)
+            .map(|kind| format!("{kind}: {id:?} is at {places:?}: {sent:?}"));
         verdict.judge(Check::RecordResults, None, violation);
     }
 }
 
 /// The kind of the violation, if there is one.
 fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&'static str> {
-    if places.iter().any(|place| sent.partition.is_some_and(|partition| partition != place.partition)) {
+    if places
+        .iter()
+        .any(|place| sent.partition.is_some_and(|partition| partition != place.partition))
+    {
         return Some("in another partition");
     }
-    let Some(queued) = sent.queued else { return (!places.is_empty()).then_some("written but not queued") };
+    let Some(queued) = sent.queued else {
+        return (!places.is_empty()).then_some("written but not queued");
+    };
     let (partition, offset) = match &sent.outcome.as_ref()?.1 {
         Outcome::Failed(failure) => {
             return (!failure.maybe_written && !places.is_empty())
@@ -43,9 +48,10 @@ fn judge(sent: &Sent, places: &[Place], conditions: &Conditions<'_>) -> Option<&
     {
         return Some("made up");
     }
-    // With acks=0, a producer that ends abruptly may still have records in its socket buffers that it has already reported as successful.
-    let is_kept =
-        acks == -1 || (conditions.is_fault_free() && (acks == 1 || queued.client + 1 == machine.clients));
+    // With acks=0, a producer that ends abruptly may still have records in its socket buffers that
+    // it has already reported as successful.
+    let is_kept = acks == -1
+        || (conditions.is_fault_free() && (acks == 1 || queued.client + 1 == machine.clients));
     let is_reported = |place: &Place| {
         partition.is_none_or(|partition| partition == place.partition)
             && offset.is_none_or(|offset| offset == place.offset)

@@ -8,7 +8,9 @@ use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 use milena_storage::LogConfig;
 
 use super::{Verdict, damage, durability, replicas};
-use crate::history::{ArchivedLog, Compactable, History, Loss, Removal, StoredLog, UnderReplicatedCommit};
+use crate::history::{
+    ArchivedLog, Compactable, History, Loss, Removal, StoredLog, UnderReplicatedCommit,
+};
 use crate::plan::{TOPIC, secs};
 use crate::sim::client_clock_ms;
 
@@ -19,7 +21,8 @@ const RECORDS: [(&str, Option<&str>); 4] =
 
 /// The batch at an offset, which was written after that many seconds.
 fn batch(base_offset: u8, partition_leader_epoch: i32) -> RecordBatch {
-    let ((key, value), mut builder) = (RECORDS[usize::from(base_offset)], BatchBuilder::new(Vec::new()));
+    let ((key, value), mut builder) =
+        (RECORDS[usize::from(base_offset)], BatchBuilder::new(Vec::new()));
     builder.append(
         client_clock_ms(secs(base_offset.into())),
         Some(key.as_bytes()),
@@ -34,7 +37,8 @@ fn log(history: &mut History) -> &mut ArchivedLog {
     history.archive.log_mut(TOPIC, ID, 0)
 }
 
-/// The kinds of errors that are found in a topic with these settings, whose replica has kept the records at these offsets.
+/// The kinds of errors that are found in a topic with these settings, whose replica has kept the
+/// records at these offsets.
 fn found(settings: &[(&str, &str)], kept: &[u8], change: impl FnOnce(&mut History)) -> Vec<String> {
     let (mut history, config) =
         (History::default(), LogConfig::from_pairs(settings.iter().copied()).unwrap());
@@ -97,8 +101,9 @@ fn checker_finds_a_leader_that_lacks_committed_records() {
             log(history).losses.push(Loss { at: secs(9), leader: 1, batches });
         })
     };
-    let log =
-        |epochs: &[(u8, i32)]| Vec::from_iter(epochs.iter().map(|(offset, epoch)| batch(*offset, *epoch)));
+    let log = |epochs: &[(u8, i32)]| {
+        Vec::from_iter(epochs.iter().map(|(offset, epoch)| batch(*offset, *epoch)))
+    };
     assert_eq!(after(&log(&[(2, 0), (3, 0)]), 2..4), NONE);
     for (stored, offsets) in
         [(log(&[(2, 0)]), 2..3), (log(&[(2, 0), (3, 1)]), 2..4), (log(&[(1, 0), (3, 0)]), 1..4)]
@@ -133,5 +138,8 @@ fn replicas_must_agree_after_damage() {
 #[test]
 fn checker_finds_a_commit_with_too_few_copies() {
     let commit = UnderReplicatedCommit { at: secs(1), offset: 1, copies: 1, required: 2 };
-    assert_eq!(found(&[], ALL, |history| log(history).thin_commits.push(commit)), ["too few copies"]);
+    assert_eq!(
+        found(&[], ALL, |history| log(history).thin_commits.push(commit)),
+        ["too few copies"]
+    );
 }

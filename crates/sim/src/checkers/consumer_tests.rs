@@ -6,7 +6,9 @@ use milena::ErrorKind;
 use milena::consumer::StartAt;
 
 use super::{Verdict, consumed, group, positions};
-use crate::history::Step::{Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought};
+use crate::history::Step::{
+    Assigned, EpochEnd, GotReader, Handled, OutOfRange, Paused, Released, Sought,
+};
 use crate::history::{CommitResponse, ConsumerId, ConsumerState, Failure, History, Release, Step};
 
 const STORES: (&str, &str) = ("enable.auto.offset.store", "false");
@@ -36,17 +38,29 @@ fn first(offset: i64) -> Step {
     Step::Listed { timestamp: -2, offset }
 }
 
-/// A member starts at 0, gets two records and handles the first one. `steps` follow, of which `rival` are those of a second member.
-fn history(setting: (&'static str, &str), steps: &[Step], rival: std::ops::Range<usize>) -> History {
+/// A member starts at 0, gets two records and handles the first one. `steps` follow, of which
+/// `rival` are those of a second member.
+fn history(
+    setting: (&'static str, &str),
+    steps: &[Step],
+    rival: std::ops::Range<usize>,
+) -> History {
     let settings = [("group.id", "g"), ("auto.offset.reset", "earliest"), setting];
     let settings = settings.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
     let mut history = History::default();
     history.consumers.consumers = vec![ConsumerState { settings, ..ConsumerState::default() }; 2];
-    let start =
-        [Assigned(StartAt::Committed), Step::LookedUp(-1, 1), first(0), returned(0), returned(1), Handled(3)];
+    let start = [
+        Assigned(StartAt::Committed),
+        Step::LookedUp(-1, 1),
+        first(0),
+        returned(0),
+        returned(1),
+        Handled(3),
+    ];
     for (id, step) in start.iter().chain(steps).enumerate() {
-        let consumer =
-            ConsumerId(usize::from(id.checked_sub(start.len()).is_some_and(|index| rival.contains(&index))));
+        let consumer = ConsumerId(usize::from(
+            id.checked_sub(start.len()).is_some_and(|index| rival.contains(&index)),
+        ));
         let step = match step {
             Step::Commit(offset, CommitResponse::Accepted(_)) => {
                 Step::Commit(*offset, CommitResponse::Accepted(id + 1))
@@ -69,7 +83,10 @@ fn violation(history: &History) -> String {
 #[track_caller]
 fn check(setting: (&'static str, &str), steps: &[Step], expected: &str) {
     let found = violation(&history(setting, steps, 0..0));
-    assert!(found.starts_with(expected) && found.is_empty() == expected.is_empty(), "{steps:?}: {found}");
+    assert!(
+        found.starts_with(expected) && found.is_empty() == expected.is_empty(),
+        "{steps:?}: {found}"
+    );
 }
 
 #[test]
@@ -115,13 +132,24 @@ fn error_needs_a_cause_unless_it_is_safe_and_under_faults() {
 #[test]
 fn commit_must_cover_only_handled_records() {
     let confirmed = Step::Confirmed { called: 7, offset: 1 };
-    let again = [Released(Release::Revoked), Assigned(StartAt::Committed), Step::LookedUp(-1, 0), first(0)];
+    let again =
+        [Released(Release::Revoked), Assigned(StartAt::Committed), Step::LookedUp(-1, 0), first(0)];
     for (steps, expected) in [
         (vec![commit(1)], ""),
         (vec![commit(2)], "committed before it was handled"),
         (vec![Step::Commit(2, CommitResponse::Unknown)], "committed before"),
         (vec![Sought(StartAt::Offset(9)), commit(9)], "committed before"),
-        (vec![returned(2), Sought(StartAt::Offset(0)), returned(0), returned(1), Handled(6), commit(2)], ""),
+        (
+            vec![
+                returned(2),
+                Sought(StartAt::Offset(0)),
+                returned(0),
+                returned(1),
+                Handled(6),
+                commit(2),
+            ],
+            "",
+        ),
         (
             vec![returned(2), Sought(StartAt::Offset(0)), returned(0), returned(1), commit(2)],
             "committed before",
@@ -139,7 +167,8 @@ fn commit_must_cover_only_handled_records() {
 
 #[test]
 fn new_reader_must_start_at_a_confirmed_commit() {
-    let steps = |response| [Step::Commit(1, response), Released(Release::Dropped), GotReader, returned(1)];
+    let steps =
+        |response| [Step::Commit(1, response), Released(Release::Dropped), GotReader, returned(1)];
     check(("enable.auto.commit", "false"), &steps(CommitResponse::Accepted(0)), "");
     check(("enable.auto.commit", "false"), &steps(CommitResponse::Refused), "wrong first record");
 }
@@ -148,7 +177,13 @@ fn new_reader_must_start_at_a_confirmed_commit() {
 fn partition_must_have_one_owner_that_starts_at_the_commit() {
     let found = |steps: &[Step], rival| violation(&history(STORES, steps, rival));
     let takeover = |offset| {
-        [commit(1), Assigned(StartAt::Committed), Step::LookedUp(offset, 0), commit(offset), commit(1)]
+        [
+            commit(1),
+            Assigned(StartAt::Committed),
+            Step::LookedUp(offset, 0),
+            commit(offset),
+            commit(1),
+        ]
     };
     assert_eq!(found(&takeover(1)[..4], 1..4), "");
     assert!(found(&takeover(0)[..4], 1..4).starts_with("wrong start"));
@@ -157,8 +192,10 @@ fn partition_must_have_one_owner_that_starts_at_the_commit() {
     let both = [Assigned(StartAt::Committed), Step::Alive(0), revoked.clone(), revoked];
     let mut history = history(STORES, &both, 0..3);
     assert_eq!(violation(&history), "");
-    let alive =
-        crate::history::ConsumerEvent { consumer: ConsumerId(0), ..history.consumers.events[7].clone() };
+    let alive = crate::history::ConsumerEvent {
+        consumer: ConsumerId(0),
+        ..history.consumers.events[7].clone()
+    };
     history.consumers.events.insert(8, alive);
     assert!(violation(&history).starts_with("two owners in callbacks"));
 }

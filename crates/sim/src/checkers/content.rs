@@ -1,6 +1,8 @@
-//! Checks that a record's key, value, headers and timestamp stay the same from `send` through the log to `poll`.
+//! Checks that a record's key, value, headers and timestamp stay the same from `send` through the
+//! log to `poll`.
 //!
-//! The checkers of transactions and share groups do the same for their records, whose ids include the content.
+//! The checkers of transactions and share groups do the same for their records, whose ids include
+//! the content.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +24,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         }
     }
     for read in &history.read {
-        let is_committed = committed.contains(&(read.topic, read.partition, read.offset, read.content));
+        let is_committed =
+            committed.contains(&(read.topic, read.partition, read.offset, read.content));
         verdict.judge(
             Check::Content,
             None,
@@ -31,20 +34,23 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// Checks that each record that was ever committed to the main topic is the one that its producer has sent.
+/// Checks that each record that was ever committed to the main topic is the one that its producer
+/// has sent.
 pub(super) fn check_logged(history: &History, verdict: &mut Verdict) {
     for ((_, partition), log) in history.archive.logs_of(TOPIC) {
         for batch in log.ever_committed() {
-            let keeps_timestamps = batch.header().attributes.timestamp_type() == TimestampType::CreateTime;
+            let keeps_timestamps =
+                batch.header().attributes.timestamp_type() == TimestampType::CreateTime;
             for record in records_of(batch) {
                 let id = RecordId::of(record.key.as_deref(), record.value.as_deref());
                 let sent = id.and_then(|id| history.sent.get(&id)).map(|sent| sent.content);
                 let is_same = sent.is_some_and(|sent| {
                     sent.digest == InputId::of_logged(partition, &record).digest
-                        && (!keeps_timestamps || sent.timestamp.is_none_or(|own| own == record.timestamp))
+                        && (!keeps_timestamps
+                            || sent.timestamp.is_none_or(|own| own == record.timestamp))
                 });
-                let violation =
-                    (!is_same).then(|| format!("changed: {sent:?} was sent, but the log has {record:?}"));
+                let violation = (!is_same)
+                    .then(|| format!("changed: {sent:?} was sent, but the log has {record:?}"));
                 verdict.judge(Check::Content, None, violation);
             }
         }

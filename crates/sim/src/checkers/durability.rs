@@ -1,4 +1,5 @@
-//! Checks that committed records only disappear as the settings allow. The other checkers rely on that.
+//! Checks that committed records only disappear as the settings allow. The other checkers rely on
+//! that.
 //!
 //! - The high watermark moves only past records that have min.insync.replicas copies.
 //! - No leader lacks a committed record.
@@ -8,7 +9,8 @@ use milena_protocol::records::RecordBatch;
 
 use super::verdict::{Check, Verdict};
 use crate::history::{
-    ArchivedLog, ClusterHistory, History, Removal, SHARE_STATE_TOPIC, UnderReplicatedCommit, records_of,
+    ArchivedLog, ClusterHistory, History, Removal, SHARE_STATE_TOPIC, UnderReplicatedCommit,
+    records_of,
 };
 use crate::sim::client_clock_ms;
 
@@ -50,26 +52,33 @@ fn check_loss(log: &ArchivedLog) -> Violation {
 
 fn check_removals(log: &ArchivedLog, cluster: &ClusterHistory, verdict: &mut Verdict) -> Violation {
     let deleting = cluster.configs_of(&log.topic).filter(|config| config.cleanup_policy.delete);
-    let retention_ms = deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
-    let retention_bytes = deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
+    let retention_ms =
+        deleting.clone().map(|config| config.retention_ms).filter(|ms| *ms >= 0).min();
+    let retention_bytes =
+        deleting.filter_map(|config| u64::try_from(config.retention_bytes).ok()).min();
     let offsets = |batch: &RecordBatch| batch.header().base_offset..batch.header().next_offset();
     let mut from = 0;
     for Removal { at, broker, start_offset, remaining_bytes } in log.removals.iter().copied() {
-        let range = std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
+        let range =
+            std::mem::replace(&mut from, start_offset).max(log.deletable_below)..start_offset;
         if start_offset > log.end_offset {
             return Some((
                 "removed too early",
                 format!("starts at {start_offset}, behind the committed records"),
             ));
         }
-        let (now_ms, mut newer_bytes) = (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
+        let (now_ms, mut newer_bytes) =
+            (client_clock_ms(at + cluster.clock_skew_max), remaining_bytes);
         let age_ms = |batch: &RecordBatch| {
             // Compaction may have removed the newest record of the batch.
             let kept = records_of(batch).filter(|record| !log.may_be_compacted(record.offset, at));
-            let newest = kept.map(|record| record.timestamp).max().filter(|_| log.compactable.is_some());
+            let newest =
+                kept.map(|record| record.timestamp).max().filter(|_| log.compactable.is_some());
             now_ms.saturating_sub(newest.unwrap_or(batch.header().max_timestamp))
         };
-        for batch in log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset)) {
+        for batch in
+            log.batches.iter().rev().filter(|batch| range.contains(&batch.header().base_offset))
+        {
             let offset = batch.header().base_offset;
             let is_due = retention_ms.is_some_and(|limit| age_ms(batch) > limit)
                 || retention_bytes.is_some_and(|limit| newer_bytes >= limit)

@@ -66,7 +66,8 @@ impl<'a> Evidence<'a> {
         })
     }
 
-    /// The offsets that a start position may have resolved to, according to the responses after `since`.
+    /// The offsets that a start position may have resolved to, according to the responses after
+    /// `since`.
     pub(super) fn resolve(&self, start: StartAt, since: EventId) -> Vec<i64> {
         let firsts = || self.listed(since, |timestamp| timestamp == EARLIEST);
         let ends = || self.listed(since, |timestamp| timestamp == LATEST);
@@ -78,14 +79,17 @@ impl<'a> Evidence<'a> {
             StartAt::Tail(count) => {
                 ends().flat_map(|end| firsts().map(move |first| first.max(end - count))).collect()
             }
-            StartAt::Timestamp(_) if by_time().any(|offset| offset < 0) => by_time().chain(ends()).collect(),
+            StartAt::Timestamp(_) if by_time().any(|offset| offset < 0) => {
+                by_time().chain(ends()).collect()
+            }
             StartAt::Timestamp(_) => by_time().collect(),
             _ => {
                 let committed = self.since(since).filter_map(|step| match step {
                     Step::LookedUp(offset, _) => Some(*offset),
                     _ => None,
                 });
-                let start = |offset: i64| if offset < 0 { self.resets(since) } else { vec![offset] };
+                let start =
+                    |offset: i64| if offset < 0 { self.resets(since) } else { vec![offset] };
                 return committed.flat_map(start).collect();
             }
         };
@@ -102,7 +106,8 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    /// Whether a consumer can come from one of the offsets `from` to the offset `to` without skipping a record that it could read.
+    /// Whether a consumer can come from one of the offsets `from` to the offset `to` without
+    /// skipping a record that it could read.
     pub(super) fn allows(&self, mut from: Vec<i64>, to: i64, since: EventId) -> bool {
         let mut is_reset = false;
         for step in self.since(since).filter(|_| self.reset != "none") {

@@ -1,7 +1,8 @@
-//! Checks Milena's main guarantee: when a host dies, its clients move to the new leaders without waiting for `request.timeout.ms`.
+//! Checks Milena's main guarantee: when a host dies, its clients move to the new leaders without
+//! waiting for `request.timeout.ms`.
 //!
-//! This is the only check of speed that fails a seed. It runs only for seeds in which nothing else is wrong, because only then no other
-//! cause can explain a delay.
+//! This is the only check of speed that fails a seed. It runs only for seeds in which nothing else
+//! is wrong, because only then no other cause can explain a delay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +17,14 @@ use crate::history::{Excuse, History, ProduceAttempt, Sent};
 const ELECTION_TIME: Duration = Duration::from_secs(2);
 /// The time for a few of a consumer's default backoffs.
 const CONSUMER_BACKOFFS: Duration = Duration::from_secs(3);
-/// For how long a producer confirms a leader that denies having a batch in doubt (behaviour unhealthy_36).
+/// For how long a producer confirms a leader that denies having a batch in doubt (behaviour
+/// unhealthy_36).
 const CONFIRMATION_TIME: Duration = Duration::from_secs(5);
 
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let Some(failed_over_at) = history.failed_over_at else { return };
-    // By client and partition: when the previous record arrived. We allow for the time that a backlog of small requests needs.
+    // By client and partition: when the previous record arrived. We allow for the time that a
+    // backlog of small requests needs.
     let mut arrivals = BTreeMap::new();
     let mut judge = |(client, partition, offset),
                      ready_at: Duration,
@@ -30,8 +33,12 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
                      sent: Option<&Sent>| {
         let before = arrivals.insert((client, partition), at).unwrap_or_default();
         let due_at = ready_at.max(failed_over_at).max(before) + ELECTION_TIME + backoffs;
-        let violation = (at > due_at).then(|| { format!(
-                "slow failover: offset {offset} of partition {partition} takes c{client} until {at:?}, not {due_at:?}") });
+        let violation = (at > due_at).then(|| {
+            format!(
+                "slow failover: offset {offset} of partition {partition} takes c{client} until \
+                 {at:?}, not {due_at:?}"
+            )
+        });
         let is_excused = violation.is_some()
             && at <= due_at + CONFIRMATION_TIME
             && sent.is_some_and(|sent| is_in_doubt_behind_gap(history, client, sent));
@@ -39,7 +46,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     };
     for place in places(history) {
         let client = place.record.producer;
-        if let Some(machine) = history.producers.get(&client).filter(|machine| machine.freezes.is_empty())
+        if let Some(machine) =
+            history.producers.get(&client).filter(|machine| machine.freezes.is_empty())
             && let Some(backoffs) = machine.promises.failover_time
             && let Some(sent) = history.sent.get(&place.record)
             && let Some(queued) = sent.queued
@@ -48,7 +56,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             judge((client, place.partition, place.offset), queued.at, at, backoffs, Some(sent));
         }
     }
-    for read in history.read.iter().filter(|read| history.prompt_consumers.contains(&read.consumer)) {
+    for read in history.read.iter().filter(|read| history.prompt_consumers.contains(&read.consumer))
+    {
         if let Some(committed_at) =
             history.committed_at(history.archive.topic_id(read.topic), read.partition, read.offset)
         {
@@ -63,17 +72,22 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// Whether the record was in flight to the dead broker, and the new leader has then reported a gap that a refused batch had left.
+/// Whether the record was in flight to the dead broker, and the new leader has then reported a gap
+/// that a refused batch had left.
 ///
-/// Suppose that 32..=39 and 40..=42 had no response, and that the new leader refuses 32..=39 with INVALID_TIMESTAMP. It then answers
-/// 40..=42 with OUT_OF_ORDER_SEQUENCE_NUMBER, exactly as a former leader would whose successor has written that batch.
+/// Suppose that 32..=39 and 40..=42 had no response, and that the new leader refuses 32..=39 with
+/// INVALID_TIMESTAMP. It then answers 40..=42 with OUT_OF_ORDER_SEQUENCE_NUMBER, exactly as a
+/// former leader would whose successor has written that batch.
 fn is_in_doubt_behind_gap(history: &History, producer: u32, sent: &Sent) -> bool {
     const GAP: ErrorCode = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
-    let Some(lost) = sent.attempts.iter().find(|attempt| attempt.response.is_none()) else { return false };
+    let Some(lost) = sent.attempts.iter().find(|attempt| attempt.response.is_none()) else {
+        return false;
+    };
     let has_left_gap = |attempt: &ProduceAttempt| {
         let Some((_, code)) = attempt.response else { return false };
         let is_refused = !code.is_ok() && !code.is_retriable() && code != GAP;
-        let is_earlier = attempt.sequence.0 == lost.sequence.0 && attempt.sequence.1 < lost.sequence.1;
+        let is_earlier =
+            attempt.sequence.0 == lost.sequence.0 && attempt.sequence.1 < lost.sequence.1;
         is_refused && is_earlier && attempt.partition == lost.partition
     };
     let own = history.sent.iter().filter(|(id, _)| id.producer == producer);

@@ -37,9 +37,11 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
         }
         for &(other, other_from, other_until) in &*others {
             let (from, until) = (from.min(other_from), until.max(other_until));
-            let recreation = history.has_deleted_group(from, until).then_some(Excuse::GroupRecreated);
+            let recreation =
+                history.has_deleted_group(from, until).then_some(Excuse::GroupRecreated);
             let violation = format!(
-                "two owners in a generation: c{other} and c{client} have {topic}-{partition} in {generation}"
+                "two owners in a generation: c{other} and c{client} have {topic}-{partition} in \
+                 {generation}"
             );
             verdict.judge(Check::Owners, recreation, Some(violation));
         }
@@ -47,12 +49,13 @@ fn check_generations(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// Checks ownership by looking at commits. A member that is cut off may wrongly believe that it still owns a partition, so it counts as the
-/// owner only while its commits are accepted.
+/// Checks ownership by looking at commits. A member that is cut off may wrongly believe that it
+/// still owns a partition, so it counts as the owner only while its commits are accepted.
 fn check_commits(history: &History, verdict: &mut Verdict) {
     let events = &history.consumers.events;
     let mut commits: BTreeMap<Partition, Vec<SentCommit>> = BTreeMap::new();
-    // The event at which a member has found its start, and the judgement of that start. It counts if the member goes on to commit.
+    // The event at which a member has found its start, and the judgement of that start. It counts
+    // if the member goes on to commit.
     let mut starts = BTreeMap::new();
     for (id, event @ ConsumerEvent { consumer, partition, step, .. }) in events.iter().enumerate() {
         let earlier = commits.entry(*partition).or_default();
@@ -72,10 +75,13 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
                         verdict.judge(Check::Commits, excuse, violation);
                     }
                     let mut since = earlier.iter().rev().take_while(|other| other.id > *start);
-                    let rival =
-                        since.find(|other| other.consumer != *consumer && other.is_accepted_before(id));
+                    let rival = since
+                        .find(|other| other.consumer != *consumer && other.is_accepted_before(id));
                     let violation = rival.map(|other| {
-                        format!("two owners at a time: {event:?} has started before {:?}", events[other.id])
+                        format!(
+                            "two owners at a time: {event:?} has started before {:?}",
+                            events[other.id]
+                        )
                     });
                     verdict.judge(Check::Owners, None, violation);
                     if rival.is_some() {
@@ -89,7 +95,8 @@ fn check_commits(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// Judges whether the coordinator may have this offset for a request that was sent before the event `sent`.
+/// Judges whether the coordinator may have this offset for a request that was sent before the event
+/// `sent`.
 fn judge_start(
     history: &History,
     commits: &[SentCommit],
@@ -99,20 +106,24 @@ fn judge_start(
 ) -> (Option<Excuse>, Option<String>) {
     // A commit supersedes those that were complete before it was sent.
     let newest = commits.iter().rfind(|commit| commit.is_accepted_before(sent));
-    let sources =
-        commits.iter().filter(|commit| commit.offset == offset && commit.response != CommitResponse::Refused);
-    let is_current = |commit: &SentCommit| newest.is_none_or(|newest| !commit.is_accepted_before(newest.id));
+    let sources = commits
+        .iter()
+        .filter(|commit| commit.offset == offset && commit.response != CommitResponse::Refused);
+    let is_current =
+        |commit: &SentCommit| newest.is_none_or(|newest| !commit.is_accepted_before(newest.id));
     if sources.clone().any(is_current) || (offset < 0 && newest.is_none()) {
         return (None, None);
     }
-    // After an expiry, the group has no offset. Nothing excuses an older offset, or one that no member has committed.
+    // After an expiry, the group has no offset. Nothing excuses an older offset, or one that no
+    // member has committed.
     let excuse = newest.filter(|_| offset < 0).and_then(|newest| {
         history.expired_offset(event.partition, history.consumers.events[newest.id].at, event.at)
     });
     (excuse, Some(format!("wrong start: {event:?}")))
 }
 
-/// Checks that two members that are both in the group never have a partition at the same time, from `assigned` to the end of `revoked`.
+/// Checks that two members that are both in the group never have a partition at the same time, from
+/// `assigned` to the end of `revoked`.
 fn check_callbacks(history: &History, verdict: &mut Verdict) {
     let events = &history.consumers.events;
     let mut open = BTreeMap::new();
@@ -122,7 +133,8 @@ fn check_callbacks(history: &History, verdict: &mut Verdict) {
             Step::Assigned(_) => drop(open.insert((*consumer, *partition), id)),
             Step::Released(Release::Revoked) | Step::Position(_) => {
                 sessions.extend(
-                    open.remove(&(*consumer, *partition)).map(|from| (*partition, *consumer, from..id)),
+                    open.remove(&(*consumer, *partition))
+                        .map(|from| (*partition, *consumer, from..id)),
                 );
             }
             _ => {}

@@ -1,4 +1,5 @@
-//! Checks that the high watermark of a leader never decreases within an epoch, neither in the broker nor for consumers.
+//! Checks that the high watermark of a leader never decreases within an epoch, neither in the
+//! broker nor for consumers.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,18 @@ pub(super) fn check(history: &History) -> Vec<String> {
     let mut violations = find_decreases("a leader", &history.watermarks);
     for (consumer, seen) in &history.consumer_watermarks {
         // Check only leaders: a restarted follower may report an older high watermark.
-        let of_leaders =
-            seen.iter().copied().filter(|Watermark { broker, topic_id, partition, leader_epoch, .. }| {
-                // Skip responses without a leader epoch, because the leader may have restarted between them.
-                *leader_epoch >= 0 && history.is_leader(*broker, *topic_id, *partition, *leader_epoch)
-            });
-        violations.extend(find_decreases(&format!("consumer {consumer}"), &of_leaders.collect::<Vec<_>>()));
+        let of_leaders = seen.iter().copied().filter(
+            |Watermark { broker, topic_id, partition, leader_epoch, .. }| {
+                // Skip responses without a leader epoch, because the leader may have restarted
+                // between them.
+                *leader_epoch >= 0
+                    && history.is_leader(*broker, *topic_id, *partition, *leader_epoch)
+            },
+        );
+        violations.extend(find_decreases(
+            &format!("consumer {consumer}"),
+            &of_leaders.collect::<Vec<_>>(),
+        ));
     }
     violations
 }

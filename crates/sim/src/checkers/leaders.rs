@@ -11,7 +11,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
         let first = *leaders.entry((*topic_id, *partition, *leader_epoch)).or_insert(*broker);
         if first != *broker {
             violations.push(format!(
-                "two leaders: b{first} and b{broker} lead partition {partition} of {topic_id} in epoch {leader_epoch}"
+                "two leaders: b{first} and b{broker} lead partition {partition} of {topic_id} in \
+                 epoch {leader_epoch}"
             ));
         }
     }

@@ -1,4 +1,5 @@
-//! Checks that the work resumes when all faults are healed: all replicas become equal, and the consumers read all records.
+//! Checks that the work resumes when all faults are healed: all replicas become equal, and the
+//! consumers read all records.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Finds the result of each record's transaction by the markers in the log, without the brokers' index of aborted transactions.
+//! Finds the result of each record's transaction by the markers in the log, without the brokers'
+//! index of aborted transactions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use milena_protocol::Uuid;
 use milena_protocol::records::RecordBatch;
 
 use crate::history::{
-    ArchivedLog, Excuse, History, InputId, OutputRecord, SendOutcome, TransactionHistory, records_of,
+    ArchivedLog, Excuse, History, InputId, OutputRecord, SendOutcome, TransactionHistory,
+    records_of,
 };
 
 /// The key of a commit marker: version 0, type 1.
@@ -19,7 +21,8 @@ pub(super) enum TransactionState {
     Committed,
     Aborted,
     Open,
-    /// The batch has arrived after the marker of its own transaction, so the producer's next marker says nothing about it.
+    /// The batch has arrived after the marker of its own transaction, so the producer's next marker
+    /// says nothing about it.
     Unknown(Excuse),
 }
 
@@ -64,13 +67,16 @@ impl LogReader<'_> {
         let mut aborts = BTreeMap::new();
         for batch in &log.batches {
             let header = batch.header();
-            let is_fenced =
-                epochs.insert(header.producer_id, header.producer_epoch) > Some(header.producer_epoch);
+            let is_fenced = epochs.insert(header.producer_id, header.producer_epoch)
+                > Some(header.producer_epoch);
             for record in records_of(batch) {
                 if batch.is_control() {
                     let is_commit = record.key.as_deref() == Some(COMMIT_KEY);
-                    let transaction_state =
-                        if is_commit { TransactionState::Committed } else { TransactionState::Aborted };
+                    let transaction_state = if is_commit {
+                        TransactionState::Committed
+                    } else {
+                        TransactionState::Aborted
+                    };
                     if !is_commit {
                         aborts.insert(header.producer_id, record.offset);
                     }
@@ -80,16 +86,19 @@ impl LogReader<'_> {
                     continue;
                 }
                 let is_transactional = header.attributes.is_transactional();
-                let index = OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
+                let index =
+                    OutputRecord::index_in(record.value.as_deref()).filter(|_| is_transactional);
                 let transaction_state = if !is_transactional {
                     TransactionState::Committed
                 } else if let Some(cause) = forgotten_at(log, batch)
                     && is_fenced
                     && history.transactions.rules.lacks_verification
                 {
-                    // Without verification, only the leader's memory of the epoch stops a fenced producer (docs/limits.md).
+                    // Without verification, only the leader's memory of the epoch stops a fenced
+                    // producer (docs/limits.md).
                     TransactionState::Unknown(cause)
-                } else if self.may_follow_own_abort(index, aborts.get(&header.producer_id).copied()) {
+                } else if self.may_follow_own_abort(index, aborts.get(&header.producer_id).copied())
+                {
                     TransactionState::Unknown(Excuse::UnverifiedLateBatch)
                 } else {
                     open.entry(header.producer_id).or_default().push(all.len());
@@ -102,14 +111,17 @@ impl LogReader<'_> {
         all
     }
 
-    /// Whether the record with this index may have arrived after the marker at `abort_offset` had ended its transaction.
+    /// Whether the record with this index may have arrived after the marker at `abort_offset` had
+    /// ended its transaction.
     ///
-    /// Below transaction version 2, an abort does not change the epoch. So only verification stops a batch that was still on its way, and
-    /// without it the batch becomes a part of the producer's next transaction, as in Kafka (KIP-890). The program need not have
-    /// heard of the abort, because the client aborts by itself when the transaction times out.
+    /// Below transaction version 2, an abort does not change the epoch. So only verification stops
+    /// a batch that was still on its way, and without it the batch becomes a part of the producer's
+    /// next transaction, as in Kafka (KIP-890). The program need not have heard of the abort,
+    /// because the client aborts by itself when the transaction times out.
     fn may_follow_own_abort(&self, index: Option<usize>, abort_offset: Option<i64>) -> bool {
         let TransactionHistory { rules, records, attempts, .. } = &self.history.transactions;
-        let (Some(record), Some(abort_offset)) = (index.and_then(|index| records.get(index)), abort_offset)
+        let (Some(record), Some(abort_offset)) =
+            (index.and_then(|index| records.get(index)), abort_offset)
         else {
             return false;
         };
@@ -118,23 +130,29 @@ impl LogReader<'_> {
             && (!rules.has_v2 || rules.has_old_brokers)
             && attempt.is_committed != Some(true)
             && !matches!(record.outcome, SendOutcome::Delivered(..))
-            && self.history.committed_at(self.topic_id, self.partition, abort_offset) > Some(attempt.began_at)
+            && self.history.committed_at(self.topic_id, self.partition, abort_offset)
+                > Some(attempt.began_at)
     }
 }
 
 /// Why the leader did not know the batch's producer when it appended the batch.
 fn forgotten_at(log: &ArchivedLog, batch: &RecordBatch) -> Option<Excuse> {
     let place = (batch.header().producer_id, batch.header().base_offset);
-    log.forgotten_producers.iter().find(|one| (one.producer_id, one.offset) == place).map(|one| one.cause)
+    log.forgotten_producers
+        .iter()
+        .find(|one| (one.producer_id, one.offset) == place)
+        .map(|one| one.cause)
 }
 
-/// By topic id and partition: the first offset with an unknown fate, and its excuse. A consumer may never get beyond that offset, because
-/// the transaction hangs.
+/// By topic id and partition: the first offset with an unknown fate, and its excuse. A consumer may
+/// never get beyond that offset, because the transaction hangs.
 pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excuse)> {
     let mut firsts = BTreeMap::new();
     for written in all {
         if let Some(excuse) = written.excuse() {
-            let first = firsts.entry((written.topic_id, written.id.partition)).or_insert((i64::MAX, excuse));
+            let first = firsts
+                .entry((written.topic_id, written.id.partition))
+                .or_insert((i64::MAX, excuse));
             *first = (written.id.offset, excuse).min(*first);
         }
     }
@@ -143,11 +161,19 @@ pub(super) fn first_unknown(all: &[Written]) -> BTreeMap<(Uuid, i32), (i64, Excu
 
 impl Written {
     pub(super) fn excuse(&self) -> Option<Excuse> {
-        if let TransactionState::Unknown(excuse) = self.transaction_state { Some(excuse) } else { None }
+        if let TransactionState::Unknown(excuse) = self.transaction_state {
+            Some(excuse)
+        } else {
+            None
+        }
     }
 
-    /// The excuse for a record that no consumer has reached. `firsts` is the result of [`first_unknown`].
-    pub(super) fn blocked_by(&self, firsts: &BTreeMap<(Uuid, i32), (i64, Excuse)>) -> Option<Excuse> {
+    /// The excuse for a record that no consumer has reached. `firsts` is the result of
+    /// [`first_unknown`].
+    pub(super) fn blocked_by(
+        &self,
+        firsts: &BTreeMap<(Uuid, i32), (i64, Excuse)>,
+    ) -> Option<Excuse> {
         let (offset, excuse) = firsts.get(&(self.topic_id, self.id.partition))?;
         (*offset <= self.id.offset).then_some(*excuse)
     }

@@ -79,7 +79,8 @@ pub fn check_after_damage(history: &History) -> Verdict {
     verdict
 }
 
-/// The verdict on a run that has used up its budget. Its history is incomplete, so only what the programs have seen themselves counts.
+/// The verdict on a run that has used up its budget. Its history is incomplete, so only what the
+/// programs have seen themselves counts.
 #[must_use]
 pub fn abandon(history: &History) -> Verdict {
     let mut verdict = seen_by_programs(history);

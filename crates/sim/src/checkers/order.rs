@@ -1,5 +1,5 @@
-//! Checks that no record is in a topic twice, and that the records of a producer are in the order of sending within each partition, as
-//! far as its settings promise that.
+//! Checks that no record is in a topic twice, and that the records of a producer are in the order
+//! of sending within each partition, as far as its settings promise that.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut sequences: BTreeMap<(i32, u32, u32), Sequence> = BTreeMap::new();
     for place in places(history) {
         let Place { partition, record, .. } = place;
-        let (Some(conditions), Some(sent)) = (conditions.get(&record.producer), history.sent.get(&record))
+        let (Some(conditions), Some(sent)) =
+            (conditions.get(&record.producer), history.sent.get(&record))
         else {
             continue;
         };
@@ -22,11 +23,13 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let forgotten = history.forgotten_during(sent);
         let earlier = first_copies.insert(record, place);
         if promises.is_idempotent || promises.retries == 0 || conditions.is_undisturbed {
-            // If the leader forgot the producer before the first copy, that is no excuse, because writing the first copy restored its
-            // state.
-            let excuse =
-                forgotten.iter().find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
-            let violation = earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
+            // If the leader forgot the producer before the first copy, that is no excuse, because
+            // writing the first copy restored its state.
+            let excuse = forgotten
+                .iter()
+                .find(|forgotten| forgotten.offset > earlier.unwrap_or(place).offset);
+            let violation =
+                earlier.map(|earlier| format!("twice: {earlier:?} and {place:?}: {sent:?}"));
             verdict.judge(Check::Duplicates, excuse.map(|forgotten| forgotten.cause), violation);
             if earlier.is_some() {
                 continue;
@@ -35,20 +38,27 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let Some(queued) = sent.queued else { continue };
         let sequence = sequences.entry((partition, record.producer, queued.client)).or_default();
         let excuse = if promises.is_idempotent || conditions.is_fault_free() {
-            // The first batch that a leader accepts after forgetting the producer sets the sequence number that it expects next. If that
-            // batch was queued before this record, the leader protects the record's order again.
+            // The first batch that a leader accepts after forgetting the producer sets the sequence
+            // number that it expects next. If that batch was queued before this record, the leader
+            // protects the record's order again.
             let is_overtaken = |offset| sequence.first_order_from(offset) > Some(queued.order);
-            // After a record has failed, the producer goes on in a new epoch. Only the memory of that epoch stops a delayed copy of the record.
+            // After a record has failed, the producer goes on in a new epoch. Only the memory of
+            // that epoch stops a delayed copy of the record.
             let has_failed = matches!(sent.outcome, Some((_, Outcome::Failed(_))));
-            let overtaker = sequence.newest.filter(|(order, _)| has_failed && *order > queued.order);
+            let overtaker =
+                sequence.newest.filter(|(order, _)| has_failed && *order > queued.order);
             let lets_it_in = |offset| {
-                overtaker.is_some_and(|(_, before)| before.offset < offset && offset <= place.offset)
+                overtaker
+                    .is_some_and(|(_, before)| before.offset < offset && offset <= place.offset)
             };
             forgotten
                 .iter()
                 .find(|forgotten| is_overtaken(forgotten.offset) || lets_it_in(forgotten.offset))
                 .map(|forgotten| forgotten.cause)
-        } else if promises.max_in_flight == 1 && promises.acks == -1 && is_acknowledged_copy(sent, &place) {
+        } else if promises.max_in_flight == 1
+            && promises.acks == -1
+            && is_acknowledged_copy(sent, &place)
+        {
             None
         } else {
             continue;
@@ -58,8 +68,9 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             sequence.newest = Some((queued.order, place));
         }
         sequence.written.push((place.offset, queued.order));
-        let violation = overtaker
-            .map(|(_, before)| format!("out of order: {place:?} was queued before {before:?}: {sent:?}"));
+        let violation = overtaker.map(|(_, before)| {
+            format!("out of order: {place:?} was queued before {before:?}: {sent:?}")
+        });
         verdict.judge(Check::Order, excuse, violation);
     }
 }
@@ -81,9 +92,11 @@ impl Sequence {
     }
 }
 
-/// Whether this is the copy of the record that was acknowledged. With one request in flight, only the acknowledged copies have an order. An
-/// attempt whose response was lost may still be written late.
+/// Whether this is the copy of the record that was acknowledged. With one request in flight, only
+/// the acknowledged copies have an order. An attempt whose response was lost may still be written
+/// late.
 fn is_acknowledged_copy(sent: &Sent, place: &Place) -> bool {
-    let outcome = Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
+    let outcome =
+        Outcome::Acknowledged { partition: Some(place.partition), offset: Some(place.offset) };
     sent.outcome.as_ref().is_some_and(|(_, known)| *known == outcome)
 }

@@ -1,7 +1,8 @@
 //! Follows each partition of each consumer, and checks its records, its commits and its errors.
 //!
-//! A poll returns the next record, unless a response or a seek allows another one. A commit covers no record that the program has not
-//! handled since it got the partition. The checker trusts the responses: other checkers compare them with the logs.
+//! A poll returns the next record, unless a response or a seek allows another one. A commit covers
+//! no record that the program has not handled since it got the partition. The checker trusts the
+//! responses: other checkers compare them with the logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,10 +23,12 @@ use crate::history::{
 pub(super) fn check(history: &History, verdict: &mut Verdict) {
     let mut tracks = BTreeMap::new();
     for (id, event) in history.consumers.events.iter().enumerate() {
-        let track =
-            tracks.entry((event.consumer, event.partition)).or_insert_with(|| Track::new(history, event));
-        let violation =
-            track.apply(id, event).map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
+        let track = tracks
+            .entry((event.consumer, event.partition))
+            .or_insert_with(|| Track::new(history, event));
+        let violation = track
+            .apply(id, event)
+            .map(|what| format!("{what}: c{} {event:?}", track.consumer.machine));
         let (check, excuse) = match event.step {
             Step::Returned(_) | Step::Position(_) => (Check::Positions, None),
             Step::Closed { .. } if event.partition != NO_PARTITION => (Check::Commits, None),
@@ -49,7 +52,8 @@ enum Cursor {
     #[default]
     Unassigned,
     Start(StartAt),
-    /// A new reader starts at the group's offset, or at the last confirmed commit of the reader before it.
+    /// A new reader starts at the group's offset, or at the last confirmed commit of the reader
+    /// before it.
     NewReader,
     Next(i64),
 }
@@ -60,7 +64,8 @@ struct Ownership {
     since: EventId,
     /// The offsets after the handled records.
     handled: BTreeSet<i64>,
-    /// The offset after the record that was handled last. After a seek back, it is not the highest one.
+    /// The offset after the record that was handled last. After a seek back, it is not the highest
+    /// one.
     last_handled: Option<i64>,
     /// The accepted commits.
     accepted: Vec<i64>,
@@ -113,7 +118,8 @@ impl<'a> Track<'a> {
             Step::GotReader => return self.assign(Cursor::NewReader, self.ownership.since),
             Step::Released(_) => {
                 (self.cursor, self.is_paused) = (Cursor::Unassigned, false);
-                // The end of a reader goes back to the last confirmed commit, and the program may commit a record that it has kept.
+                // The end of a reader goes back to the last confirmed commit, and the program may
+                // commit a record that it has kept.
                 self.ownership.has_jumped = true;
             }
             Step::Sought(start) => {
@@ -121,7 +127,9 @@ impl<'a> Track<'a> {
                 (self.shows_assignments, self.ownership.has_jumped) = (false, true);
                 self.seeks.push(start);
             }
-            Step::AsksForCommitted => (self.shows_assignments, self.ownership.has_jumped) = (false, true),
+            Step::AsksForCommitted => {
+                (self.shows_assignments, self.ownership.has_jumped) = (false, true)
+            }
             Step::Paused(is_paused) => self.is_paused = is_paused,
             Step::Returned(offset) => return self.read(offset),
             Step::Position(offset) => return self.check_final_position(offset),
@@ -133,16 +141,20 @@ impl<'a> Track<'a> {
             }
             Step::OutOfRange(_) => self.ownership.has_jumped = true,
             Step::EpochEnd(end) => {
-                self.ownership.has_jumped |= !matches!(self.cursor, Cursor::Next(next) if next <= end);
+                self.ownership.has_jumped |=
+                    !matches!(self.cursor, Cursor::Next(next) if next <= end);
             }
-            // The partition returns records and was not released, so this is a late copy of the request.
+            // The partition returns records and was not released, so this is a late copy of the
+            // request.
             Step::LookedUp(..) if self.has_listener && matches!(self.cursor, Cursor::Next(_)) => {}
             // A late response to an earlier attempt does not indicate a new assignment.
             Step::LookedUp(_, sent) if self.shows_assignments && sent >= self.ownership.since => {
                 self.ownership = Ownership { since: id, ..Ownership::default() };
             }
             Step::Commit(offset, response) => return self.commit(offset, response),
-            Step::Confirmed { called, offset } => return self.check_confirmed(event, called..id, offset),
+            Step::Confirmed { called, offset } => {
+                return self.check_confirmed(event, called..id, offset);
+            }
             Step::Closed { called } => return self.check_closed(event, called..id),
             _ => {}
         }
@@ -161,7 +173,8 @@ impl<'a> Track<'a> {
         violation.or_else(|| self.is_paused.then(|| "returned while paused".to_owned()))
     }
 
-    /// A task that is busy with a record has not seen the end of its reader yet. The position then belongs to the next assignment.
+    /// A task that is busy with a record has not seen the end of its reader yet. The position then
+    /// belongs to the next assignment.
     fn check_final_position(&self, offset: i64) -> Option<String> {
         let starts = self.evidence.resolve(StartAt::Committed, self.ownership.since);
         let is_at_start = starts.iter().any(|start| self.evidence.leads_to(*start, offset));
@@ -202,7 +215,8 @@ impl<'a> Track<'a> {
         let CommitResponse::Accepted(_) = response else { return None };
         let before = self.ownership.accepted.last().copied().filter(|_| self.is_steady());
         self.ownership.accepted.push(offset);
-        let before = before.filter(|before| *before > offset && !self.evidence.leads_to(offset, *before))?;
+        let before =
+            before.filter(|before| *before > offset && !self.evidence.leads_to(offset, *before))?;
         Some(format!("commit went back from {before}"))
     }
 
@@ -210,7 +224,8 @@ impl<'a> Track<'a> {
     fn is_handled(&self, offset: i64) -> bool {
         let Ownership { since, handled, last_handled, .. } = &self.ownership;
         let covers = |known: &i64| offset <= *known;
-        // A worker may commit its record after another task has sought back. That commit covers all offsets before it.
+        // A worker may commit its record after another task has sought back. That commit covers all
+        // offsets before it.
         if self.consumer.stores_offsets() && last_handled.as_ref().is_some_and(covers) {
             return true;
         }
@@ -226,13 +241,17 @@ impl<'a> Track<'a> {
         // A seek stores no offset, but seeking backward lowers the stored one.
         let resets = [StartAt::Beginning, StartAt::End, StartAt::Timestamp(0)].into_iter();
         let resets = resets.filter(|_| self.evidence.has_lost_position());
-        let resets: Vec<_> = resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
+        let resets: Vec<_> =
+            resets.flat_map(|start| self.evidence.resolve(start, *since)).collect();
         // A reset after a seek may move the committed offset backward. That skips nothing.
-        if from.iter().any(covers) && resets.iter().any(|reset| self.evidence.leads_to(*reset, offset)) {
+        if from.iter().any(covers)
+            && resets.iter().any(|reset| self.evidence.leads_to(*reset, offset))
+        {
             return true;
         }
         from.extend(resets);
-        // A processor also finishes a poll that has only markers and aborted records. After a seek, that counts like its next record.
+        // A processor also finishes a poll that has only markers and aborted records. After a seek,
+        // that counts like its next record.
         let has_passed = |target: i64| target < offset && self.evidence.leads_to(target, offset);
         if self.consumer.processor.is_some() && self.seek_targets().any(has_passed) {
             return true;
@@ -240,7 +259,9 @@ impl<'a> Track<'a> {
         let stored = from.iter().copied().max().filter(|_| self.consumer.stores_offsets());
         let is_skipped = |target: &i64| {
             !self.consumer.stores_offsets()
-                || stored.is_some_and(|stored| *target <= stored || self.evidence.leads_to(stored, *target))
+                || stored.is_some_and(|stored| {
+                    *target <= stored || self.evidence.leads_to(stored, *target)
+                })
         };
         self.evidence.allows(self.seek_targets().filter(is_skipped).collect(), offset, *since)
     }
@@ -251,10 +272,16 @@ impl<'a> Track<'a> {
     }
 
     /// The steps of this track in a range of the history.
-    fn steps(&self, of: &ConsumerEvent, ids: std::ops::Range<EventId>) -> impl Iterator<Item = &'a Step> {
+    fn steps(
+        &self,
+        of: &ConsumerEvent,
+        ids: std::ops::Range<EventId>,
+    ) -> impl Iterator<Item = &'a Step> {
         let key = (of.consumer, of.partition);
         let events = self.history.consumers.events[ids].iter();
-        events.filter(move |event| (event.consumer, event.partition) == key).map(|event| &event.step)
+        events
+            .filter(move |event| (event.consumer, event.partition) == key)
+            .map(|event| &event.step)
     }
 
     fn check_confirmed(
@@ -273,10 +300,15 @@ impl<'a> Track<'a> {
         (!is_covered).then(|| "made up a commit that the coordinator has not accepted".to_owned())
     }
 
-    fn check_closed(&self, event: &ConsumerEvent, call: std::ops::Range<EventId>) -> Option<String> {
+    fn check_closed(
+        &self,
+        event: &ConsumerEvent,
+        call: std::ops::Range<EventId>,
+    ) -> Option<String> {
         let mut steps = self.steps(event, call);
         if event.partition == NO_PARTITION {
-            return (!steps.any(|step| *step == Step::Leaves)).then(|| "closed without leaving".to_owned());
+            return (!steps.any(|step| *step == Step::Leaves))
+                .then(|| "closed without leaving".to_owned());
         }
         let is_committed = steps.any(|step| matches!(step, Step::Commit(..)));
         (!is_committed).then(|| "closed without a commit".to_owned())
@@ -285,10 +317,12 @@ impl<'a> Track<'a> {
     /// Judges an error of a poll or of a commit by the rules of [`errors`].
     fn judge_error(&self, event: &ConsumerEvent, failure: &Failure, verdict: &mut Verdict) {
         let (history, is_of_commit) = (self.history, matches!(event.step, Step::CommitFailed(_)));
-        // A consumer retries by itself, so no fault of a small world should reach its polls. And a member that is still refused long after
-        // the faults counts as settled, so its error must have a cause.
+        // A consumer retries by itself, so no fault of a small world should reach its polls. And a
+        // member that is still refused long after the faults counts as settled, so its error must
+        // have a cause.
         let is_under_faults = history.has_faults
-            && (is_of_commit || (!history.is_small_world && event.at <= history.healed_at + RECOVERY));
+            && (is_of_commit
+                || (!history.is_small_world && event.at <= history.healed_at + RECOVERY));
         if is_under_faults && errors::is_safe(failure) {
             return verdict.judge(Check::SafeErrors, None, None);
         }
@@ -299,18 +333,21 @@ impl<'a> Track<'a> {
         verdict.judge(Check::Errors, self.excuse_error(event, failure), Some(violation));
     }
 
-    /// Whether the member has given up a partition since its last accepted commit, or its group is about to assign partitions.
+    /// Whether the member has given up a partition since its last accepted commit, or its group is
+    /// about to assign partitions.
     fn is_in_rebalance(&self, event: &ConsumerEvent) -> bool {
         let events = self.history.consumers.events.iter().rev();
         let own = events.filter(|other| other.consumer == event.consumer && other.at <= event.at);
-        let mut since_commit =
-            own.take_while(|other| !matches!(other.step, Step::Commit(_, CommitResponse::Accepted(_))));
+        let mut since_commit = own.take_while(|other| {
+            !matches!(other.step, Step::Commit(_, CommitResponse::Accepted(_)))
+        });
         since_commit.any(|other| matches!(other.step, Step::Released(_)))
             || self.history.group.has_assigned_since(event.at)
     }
 
-    /// Whether a commit was refused for a partition that a rebalance has taken from a stalled reader. That reader learns of the loss only
-    /// from this error, and the member may have committed other partitions since the rebalance.
+    /// Whether a commit was refused for a partition that a rebalance has taken from a stalled
+    /// reader. That reader learns of the loss only from this error, and the member may have
+    /// committed other partitions since the rebalance.
     fn is_from_overdue_reader(&self, event: &ConsumerEvent, failure: &Failure) -> bool {
         let mut reader_since = BTreeMap::new();
         for other in &self.history.consumers.events {
@@ -345,7 +382,9 @@ impl<'a> Track<'a> {
                 consumer.offset_reset() == "none" && self.evidence.has_lost_position()
             }
             (ErrorKind::Unsupported, _) => history.lacks_version_for(&failure.text),
-            (ErrorKind::UnknownTopic, _) => consumer.setting("milena.missing.topic.timeout.ms").is_some(),
+            (ErrorKind::UnknownTopic, _) => {
+                consumer.setting("milena.missing.topic.timeout.ms").is_some()
+            }
             // Another task of the program has closed the consumer.
             (ErrorKind::Closed, _) => {
                 matches!(event.step, Step::CommitFailed(_)) && consumer.topics.is_empty()
@@ -372,10 +411,13 @@ impl<'a> Track<'a> {
         let is_fenced = failure.code == Some(ErrorCode::FENCED_INSTANCE_ID)
             && consumer.setting("group.instance.id").is_some();
         let has_moved = |since| history.has_moved(OFFSETS_TOPIC, since, event.at);
-        // Like Kafka's, a new coordinator knows only the assignor that the group uses, and not the others that its members support.
+        // Like Kafka's, a new coordinator knows only the assignor that the group uses, and not the
+        // others that its members support.
         let lacks_assignor = failure.code == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
             && history.consumers.consumers.iter().any(|member| {
-                member.setting("partition.assignment.strategy").is_some_and(|list| list.contains(','))
+                member
+                    .setting("partition.assignment.strategy")
+                    .is_some_and(|list| list.contains(','))
             });
         let is_refused_commit = matches!(event.step, Step::CommitFailed(_))
             && matches!(failure.kind, ErrorKind::CommitFailed | ErrorKind::RebalanceInProgress);
@@ -391,8 +433,9 @@ impl<'a> Track<'a> {
         } else if is_fenced && history.group.has_unanswered_join(consumer.machine) {
             Some(Excuse::LateJoin)
         } else if is_fenced && has_moved(consumer.started_at) {
-            // As in Kafka, the next coordinator knows a static member's new id only if its rebalance was complete. A former coordinator
-            // that is cut off may still have an earlier id.
+            // As in Kafka, the next coordinator knows a static member's new id only if its
+            // rebalance was complete. A former coordinator that is cut off may still have an
+            // earlier id.
             Some(Excuse::CoordinatorMoved)
         } else if lacks_assignor && has_moved(Duration::ZERO) {
             Some(Excuse::CoordinatorMoved)

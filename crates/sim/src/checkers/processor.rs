@@ -1,7 +1,9 @@
-//! Checks the guarantees of processors: commits, order and bounds, fairness, drains, attempts, dead letters and metrics.
+//! Checks the guarantees of processors: commits, order and bounds, fairness, drains, attempts, dead
+//! letters and metrics.
 //!
-//! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all records at the end. Those two
-//! also check the commits of batch handlers, which this file leaves out.
+//! `positions` checks that their polls skip nothing, and `settling` that they finish and commit all
+//! records at the end. Those two also check the commits of batch handlers, which this file leaves
+//! out.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -33,7 +35,8 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     for (id, event) in history.consumers.events.iter().enumerate() {
         let consumer = &history.consumers.consumers[event.consumer.0];
         let Some(rules) = consumer.processor.filter(|rules| !rules.has_batches) else { continue };
-        let model = models.entry(event.consumer).or_insert_with(|| Model::new(history, &letters, rules));
+        let model =
+            models.entry(event.consumer).or_insert_with(|| Model::new(history, &letters, rules));
         // One error causes many others.
         if !model.has_violation
             && let Err(what) = model.apply(id, event, verdict)
@@ -44,18 +47,21 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
     }
 }
 
-/// The timestamps of the dead letters that the cluster has stored, by the hash of their records and the first values of their added headers.
+/// The timestamps of the dead letters that the cluster has stored, by the hash of their records and
+/// the first values of their added headers.
 type StoredLetters = BTreeMap<(u64, String), Vec<i64>>;
 
 fn dead_letters(history: &History) -> StoredLetters {
     let mut letters = StoredLetters::new();
-    for record in history.archive.batches(history.archive.topic_id(DEAD_LETTER_TOPIC), 0).flat_map(records_of)
+    for record in
+        history.archive.batches(history.archive.topic_id(DEAD_LETTER_TOPIC), 0).flat_map(records_of)
     {
         let headers: Vec<RecordHeader> = record.headers.iter().collect();
         let (own, added) = headers.split_at(headers.len().saturating_sub(ADDED_HEADERS.len()));
         let names = ADDED_HEADERS.iter().map(|name| format!("__dlq.errors.{name}"));
         if names.eq(added.iter().map(|header| header.key.to_string())) {
-            let values = added[..5].iter().map(|header| header.value.as_deref().unwrap_or_default());
+            let values =
+                added[..5].iter().map(|header| header.value.as_deref().unwrap_or_default());
             let values: Vec<_> = values.map(String::from_utf8_lossy).collect();
             let content = record_hash(&record.key, &record.value, own.iter().cloned());
             letters.entry((content, values.join(" "))).or_default().push(record.timestamp);
@@ -71,7 +77,8 @@ enum Progress {
     FailedAt(Duration),
     /// Its dependency has failed, and its backoff ends at this time.
     UnavailableUntil(Duration),
-    /// The record's retries are exhausted. A handler that was dropped at its timeout may have been dropped for another reason too.
+    /// The record's retries are exhausted. A handler that was dropped at its timeout may have been
+    /// dropped for another reason too.
     Exhausted {
         is_certain: bool,
     },
@@ -94,14 +101,16 @@ struct Work {
     outages: u32,
     /// When the first of its current outages was.
     unavailable_since: Option<Duration>,
-    /// When its last call has begun, and how often a success had lifted the limit of dead letters by then.
+    /// When its last call has begun, and how often a success had lifted the limit of dead letters
+    /// by then.
     called_at: Duration,
     limit_lifts: u32,
     /// When its last call has begun its own work.
     own_work_since: Duration,
     has_used_dependency: bool,
     progress: Progress,
-    /// Whether its offset was committable before the record came, as after a seek back. Such a commit may still be on its way.
+    /// Whether its offset was committable before the record came, as after a seek back. Such a
+    /// commit may still be on its way.
     is_covered: bool,
 }
 
@@ -139,7 +148,8 @@ struct ReaderSession {
     /// The total time for which the thread was blocked.
     blocked_for: Duration,
     is_released: bool,
-    /// Set while an untried record certainly waits only for a slot. It has the partitions that have started one ahead of it.
+    /// Set while an untried record certainly waits only for a slot. It has the partitions that have
+    /// started one ahead of it.
     overtaken_by: Option<BTreeSet<Partition>>,
 }
 
@@ -151,21 +161,25 @@ impl ReaderSession {
     /// Whether the bounds in records and bytes let a record wait for its handler.
     fn is_within_bounds(&self, index: usize, rules: &ProcessorRules) -> bool {
         let earlier = self.window.range(..index).filter(|work| work.is_unfinished());
-        index < rules.waiting_records && earlier.map(|work| work.bytes).sum::<usize>() < rules.waiting_bytes
+        index < rules.waiting_records
+            && earlier.map(|work| work.bytes).sum::<usize>() < rules.waiting_bytes
     }
 
-    /// Returns the unfinished records that the processor must have admitted, and whether each is the first of its lane.
+    /// Returns the unfinished records that the processor must have admitted, and whether each is
+    /// the first of its lane.
     fn admitted(&self, rules: &ProcessorRules) -> impl Iterator<Item = (&Work, bool)> {
         let (mut bytes, mut lanes) = (0, BTreeSet::new());
-        self.window.iter().take(rules.waiting_records).filter(|work| work.is_unfinished()).map_while(
-            move |work| {
+        self.window
+            .iter()
+            .take(rules.waiting_records)
+            .filter(|work| work.is_unfinished())
+            .map_while(move |work| {
                 if bytes >= rules.waiting_bytes {
                     return None;
                 }
                 bytes += work.bytes;
                 Some((work, work.lane.is_none_or(|lane| lanes.insert(lane))))
-            },
-        )
+            })
     }
 
     fn has_ready(&self, rules: &ProcessorRules, is_due: impl Fn(Progress) -> bool) -> bool {
@@ -173,7 +187,8 @@ impl ReaderSession {
             && self.admitted(rules).any(|(work, is_first)| is_first && is_due(work.progress))
     }
 
-    /// A drain and its commit may take half of max.poll.interval.ms, and an idle task may have slept for a second before it was blocked.
+    /// A drain and its commit may take half of max.poll.interval.ms, and an idle task may have
+    /// slept for a second before it was blocked.
     fn was_blocked_too_long(&self, rules: &ProcessorRules) -> bool {
         !self.blocked_for.is_zero()
             && self.blocked_for + Duration::from_secs(1) >= rules.max_poll_interval / 2
@@ -181,7 +196,8 @@ impl ReaderSession {
 
     fn is_first_of_lane(&self, index: usize) -> bool {
         let lane = self.window[index].lane;
-        lane.is_none() || !self.window.range(..index).any(|work| work.lane == lane && work.is_unfinished())
+        lane.is_none()
+            || !self.window.range(..index).any(|work| work.lane == lane && work.is_unfinished())
     }
 
     fn finish(&mut self, index: usize) {
@@ -193,7 +209,8 @@ impl ReaderSession {
     }
 }
 
-/// The dead letters that were decided since the last success, and how often a success has come at their limit.
+/// The dead letters that were decided since the last success, and how often a success has come at
+/// their limit.
 #[derive(Default)]
 struct DeadLetterLimit {
     in_a_row: u32,
@@ -219,8 +236,8 @@ struct Model<'a> {
     given_up: BTreeMap<(Partition, i64), bool>,
     stepped_at: Duration,
     started_at: Duration,
-    /// The outages since the last success. The second number leaves out the calls that were dropped, and ends at any other failure too,
-    /// so the breaker's own count lies between the two.
+    /// The outages since the last success. The second number leaves out the calls that were
+    /// dropped, and ends at any other failure too, so the breaker's own count lies between the two.
     outages_in_a_row: usize,
     certain_outages_in_a_row: usize,
     dead_letter_limit: DeadLetterLimit,
@@ -343,7 +360,9 @@ impl<'a> Model<'a> {
             }
             WorkStep::Ended(returned, end) => return self.end(event, returned, end),
             WorkStep::Acknowledged => self.acknowledgements += 1,
-            WorkStep::Written(returned, content) => return self.write(event, returned, Some(content)),
+            WorkStep::Written(returned, content) => {
+                return self.write(event, returned, Some(content));
+            }
             WorkStep::NotWritten(returned) => return self.write(event, returned, None),
             WorkStep::Revoked => {
                 session.is_limited |= session.draining_since.is_none();
@@ -353,13 +372,17 @@ impl<'a> Model<'a> {
             WorkStep::Lost => {
                 session.lost_at = Some(at);
                 if rules.is_healthy {
-                    // As in Kafka, a group that is converted back to the classic protocol refuses the members with an older epoch.
+                    // As in Kafka, a group that is converted back to the classic protocol refuses
+                    // the members with an older epoch.
                     let excuse = if self.history.group.protocols.len() > 1 {
                         Excuse::GroupRecreated
                     } else if session.was_blocked_too_long(&rules) {
                         Excuse::BlockedThread
                     } else {
-                        ensure(rules.has_short_rebalance_timeout, "lost a partition in a healthy cluster")?;
+                        ensure(
+                            rules.has_short_rebalance_timeout,
+                            "lost a partition in a healthy cluster",
+                        )?;
                         Excuse::ShortRebalanceTimeout
                     };
                     verdict.judge(Check::Processors, Some(excuse), None);
@@ -367,9 +390,12 @@ impl<'a> Model<'a> {
             }
             WorkStep::Shutdown | WorkStep::Stopping => {
                 self.is_stopping = true;
-                for session in self.sessions.values_mut().filter(|session| session.draining_since.is_none()) {
+                for session in
+                    self.sessions.values_mut().filter(|session| session.draining_since.is_none())
+                {
                     // After the error of a poll, the records before it are finished too.
-                    (session.draining_since, session.is_limited) = (Some(at), step == WorkStep::Shutdown);
+                    (session.draining_since, session.is_limited) =
+                        (Some(at), step == WorkStep::Shutdown);
                 }
             }
             WorkStep::Blocked => self.is_blocked = true,
@@ -406,8 +432,9 @@ impl<'a> Model<'a> {
     ) -> Result<(&mut ReaderSession, usize), &'static str> {
         let session = self.sessions.entry(partition).or_default();
         let index = session.window.binary_search_by_key(&returned, |work| work.returned).ok();
-        let index =
-            index.filter(|_| !session.is_released).ok_or("worked after the release of its partition")?;
+        let index = index
+            .filter(|_| !session.is_released)
+            .ok_or("worked after the release of its partition")?;
         session.worked_at = self.stepped_at;
         Ok((session, index))
     }
@@ -434,11 +461,17 @@ impl<'a> Model<'a> {
         ensure(self.counts.in_work <= rules.concurrency, "too many handlers")?;
         let is_probe_due = event.at + SLACK >= self.started_at + PROBE_INTERVAL;
         let is_breaker_open = self.certain_outages_in_a_row >= OUTAGES_IN_A_ROW;
-        ensure(!is_breaker_open || is_probe_due, "called too often while the circuit breaker was open")?;
+        ensure(
+            !is_breaker_open || is_probe_due,
+            "called too often while the circuit breaker was open",
+        )?;
         let limit_lifts = self.dead_letter_limit.lifts;
         let (session, index) = self.find(event.partition, returned)?;
         ensure(session.lost_at.is_none(), "started after the loss of its partition")?;
-        ensure(!session.is_overdue, "continued with a partition after its thread was blocked for too long")?;
+        ensure(
+            !session.is_overdue,
+            "continued with a partition after its thread was blocked for too long",
+        )?;
         ensure(session.is_first_of_lane(index), "started out of order")?;
         ensure(session.is_within_bounds(index, &rules), "started beyond its bound")?;
         ensure(
@@ -449,7 +482,9 @@ impl<'a> Model<'a> {
         let work = &mut session.window[index];
         match std::mem::replace(&mut work.progress, Progress::Running) {
             Progress::Waiting => work.first_started_at = Some(event.at),
-            Progress::FailedAt(at) => ensure(event.at >= at + rules.pause, "retried without its pause")?,
+            Progress::FailedAt(at) => {
+                ensure(event.at >= at + rules.pause, "retried without its pause")?
+            }
             Progress::UnavailableUntil(at) => ensure(event.at >= at, "retried without its pause")?,
             _ => return Err("called too often"),
         }
@@ -463,7 +498,8 @@ impl<'a> Model<'a> {
         self.check_fairness(event.partition, is_retry)
     }
 
-    /// Notes the partitions that wait for a slot. That is certain only after a quiet moment, when the processor has admitted all it can.
+    /// Notes the partitions that wait for a slot. That is certain only after a quiet moment, when
+    /// the processor has admitted all it can.
     fn note_ready_partitions(&mut self, at: Duration) {
         if at <= self.stepped_at + SLACK || self.rules.may_freeze {
             return;
@@ -475,10 +511,11 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// Checks a call that has just started against the untried records that still wait. The check does not depend on timing, so it also
-    /// holds under faults.
+    /// Checks a call that has just started against the untried records that still wait. The check
+    /// does not depend on timing, so it also holds under faults.
     fn check_fairness(&mut self, started: Partition, is_retry: bool) -> Judgement {
-        // A record that ends the run begins the drains at once, but the processor reports that only after its turn.
+        // A record that ends the run begins the drains at once, but the processor reports that only
+        // after its turn.
         let may_be_stopping = self.gave_up_at == Some(self.stepped_at);
         let is_waiting = |session: &ReaderSession| {
             session.overtaken_by.is_some() && session.draining_since.is_none() && !may_be_stopping
@@ -512,7 +549,8 @@ impl<'a> Model<'a> {
         let limit_lifts = self.dead_letter_limit.lifts;
 
         let (session, index) = self.find(event.partition, returned)?;
-        let is_drain_over = session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
+        let is_drain_over =
+            session.draining_since.is_some_and(|since| at >= since + rules.drain_timeout);
         let is_gone = is_aborted || session.lost_at.is_some();
         let may_be_cancelled = is_gone || is_drain_over;
         let work = &mut session.window[index];
@@ -531,11 +569,14 @@ impl<'a> Model<'a> {
         let unavailable_since = work.unavailable_since.take();
         work.progress = match end {
             CallEnd::Succeeded => {
-                // A first call without a dependency closes the circuit breaker only if no retry waits (behaviour processor_15).
+                // A first call without a dependency closes the circuit breaker only if no retry
+                // waits (behaviour processor_15).
                 let closes_breaker = work.has_used_dependency || work.calls > 1;
                 session.finish(index);
                 let mut unfinished = self.sessions.values().flat_map(ReaderSession::unfinished);
-                if closes_breaker || unfinished.all(|work| work.calls == u32::from(work.is_running())) {
+                if closes_breaker
+                    || unfinished.all(|work| work.calls == u32::from(work.is_running()))
+                {
                     self.outages_in_a_row = 0;
                 }
                 self.dead_letter_limit =
@@ -546,12 +587,16 @@ impl<'a> Model<'a> {
                 ensure(may_be_cancelled, "dropped a handler without a reason")?;
                 Progress::Cancelled
             }
-            // A loss comes before a timeout, and so does the end of a drain if the timeout is noticed late.
-            CallEnd::Dropped if is_gone || (is_drain_over && at > timeout_at + SLACK) => Progress::Cancelled,
+            // A loss comes before a timeout, and so does the end of a drain if the timeout is
+            // noticed late.
+            CallEnd::Dropped if is_gone || (is_drain_over && at > timeout_at + SLACK) => {
+                Progress::Cancelled
+            }
             _ if is_outage => {
                 work.outages += 1;
                 work.unavailable_since = unavailable_since.or(Some(at));
-                work.progress = Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
+                work.progress =
+                    Progress::UnavailableUntil(at + rules.pause.min(OUTAGE_BACKOFF_MAX));
                 self.outages_in_a_row += 1;
                 return Ok(());
             }
@@ -574,7 +619,12 @@ impl<'a> Model<'a> {
     }
 
     /// `content` is None if the write has failed.
-    fn write(&mut self, event: &ConsumerEvent, returned: EventId, content: Option<u64>) -> Judgement {
+    fn write(
+        &mut self,
+        event: &ConsumerEvent,
+        returned: EventId,
+        content: Option<u64>,
+    ) -> Judgement {
         let (history, letters, (topic, number)) = (self.history, self.letters, event.partition);
         let (session, index) = self.find(event.partition, returned)?;
         let Work { offset, calls, outages, queued_at, progress, .. } = session.window[index];
@@ -592,11 +642,13 @@ impl<'a> Model<'a> {
             self.counts.dead_letters <= self.acknowledgements,
             "passed a dead letter without an acknowledgement",
         )?;
-        let group = history.consumers.consumers[event.consumer.0].setting("group.id").unwrap_or_default();
-        let stored =
-            letters.get(&(content, format!("{topic} {number} {offset} {group} {}", calls - outages)));
+        let group =
+            history.consumers.consumers[event.consumer.0].setting("group.id").unwrap_or_default();
+        let stored = letters
+            .get(&(content, format!("{topic} {number} {offset} {group} {}", calls - outages)));
         let new_times = client_clock_ms(queued_at) - 2..=client_clock_ms(event.at) + 2;
-        let is_stored = stored.is_some_and(|timestamps| timestamps.iter().any(|at| new_times.contains(at)));
+        let is_stored =
+            stored.is_some_and(|timestamps| timestamps.iter().any(|at| new_times.contains(at)));
         ensure(is_stored, "the dead letter is missing, or has wrong content")
     }
 
@@ -604,14 +656,23 @@ impl<'a> Model<'a> {
         let (history, rules, at) = (self.history, self.rules, event.at);
         let session = self.sessions.entry(event.partition).or_default();
         session.is_released = true;
-        ensure(!session.window.iter().any(Work::is_running), "released a partition with running handlers")?;
+        ensure(
+            !session.window.iter().any(Work::is_running),
+            "released a partition with running handlers",
+        )?;
         if session.lost_at.is_some() || self.is_aborted {
-            return ensure(session.lost_at.is_none_or(|lost_at| lost_at == at), "kept a lost partition");
+            return ensure(
+                session.lost_at.is_none_or(|lost_at| lost_at == at),
+                "kept a lost partition",
+            );
         }
         let since = session.draining_since.ok_or("released a partition without a reason")?;
         let deadline = since + rules.drain_timeout;
-        let commit_timeout =
-            if session.revoked_at.is_some() { rules.commit_timeout } else { SHUTDOWN_COMMIT_TIMEOUT };
+        let commit_timeout = if session.revoked_at.is_some() {
+            rules.commit_timeout
+        } else {
+            SHUTDOWN_COMMIT_TIMEOUT
+        };
         let release_at = deadline.max(session.revoked_at.unwrap_or_default()) + commit_timeout;
         ensure(rules.may_freeze || at <= release_at + SLACK, "drained beyond its deadline")?;
         // A record that cannot be finished in time causes all later ones to be redelivered anyway.
@@ -621,24 +682,32 @@ impl<'a> Model<'a> {
             Progress::Exhausted { .. } => !rules.has_dead_letters,
             progress => progress == Progress::NotWritten,
         };
-        let oldest = session.window.front().filter(|work| Some(work.returned) <= session.highest_started);
-        ensure(at >= deadline || oldest.is_none_or(is_too_late), "ended its drain with unfinished records")?;
+        let oldest =
+            session.window.front().filter(|work| Some(work.returned) <= session.highest_started);
+        ensure(
+            at >= deadline || oldest.is_none_or(is_too_late),
+            "ended its drain with unfinished records",
+        )?;
         let consumer = &history.consumers.consumers[event.consumer.0];
-        // A member with KIP-848 needs version 9 of OffsetCommit, and a static member version 7. `positions` checks that error.
+        // A member with KIP-848 needs version 9 of OffsetCommit, and a static member version 7.
+        // `positions` checks that error.
         let cannot_commit = history.consumers.has_old_commits
             && (consumer.setting("group.protocol") == Some("consumer")
                 || consumer.setting("group.instance.id").is_some());
         let mut complete =
             session.commits.iter().filter(|(offset, _)| Some(*offset) >= session.finished_until);
-        let is_committed = (complete.clone())
-            .any(|(_, response)| matches!(response, CommitResponse::Accepted(before) if *before <= id));
+        let is_committed = (complete.clone()).any(
+            |(_, response)| matches!(response, CommitResponse::Accepted(before) if *before <= id),
+        );
         let has_waited = at >= since.max(session.worked_at) + commit_timeout;
-        // After a seek or a reset, the position to commit is no longer that of the finished records.
+        // After a seek or a reset, the position to commit is no longer that of the finished
+        // records.
         if session.has_jumped || has_waited || session.finished_until.is_none() || is_committed {
             verdict.judge(Check::Processors, None, None);
             return Ok(());
         }
-        // A permanent error may have ended the member at any time. Any other error counts only during the drain.
+        // A permanent error may have ended the member at any time. Any other error counts only
+        // during the drain.
         let mut injected = history.injected_into(consumer.machine, Duration::ZERO, at);
         let excuse = if cannot_commit {
             Excuse::OldBroker
@@ -653,15 +722,22 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    /// Checks that no record could have started since the last step. After a fault, the consumer may hold its records back.
+    /// Checks that no record could have started since the last step. After a fault, the consumer
+    /// may hold its records back.
     fn check_idle_time(&self, at: Duration) -> Judgement {
         let rules = &self.rules;
-        if !rules.is_healthy || at <= self.stepped_at + SLACK || self.counts.in_work >= rules.concurrency {
+        if !rules.is_healthy
+            || at <= self.stepped_at + SLACK
+            || self.counts.in_work >= rules.concurrency
+        {
             return Ok(());
         }
         // The circuit breaker may hold a call back, but only for one interval after another call.
         let is_probe_due = at > self.started_at + PROBE_INTERVAL + SLACK;
-        if self.is_aborted || self.is_blocked || self.outages_in_a_row >= OUTAGES_IN_A_ROW && !is_probe_due {
+        if self.is_aborted
+            || self.is_blocked
+            || self.outages_in_a_row >= OUTAGES_IN_A_ROW && !is_probe_due
+        {
             return Ok(());
         }
         let is_due = |progress| match progress {
@@ -685,18 +761,23 @@ impl<'a> Model<'a> {
         let sessions = || self.sessions.values().filter(|session| !session.is_released);
         let has_waited_long = |work: &Work| {
             work.progress == Progress::NotWritten
-                || work.unavailable_since.is_some_and(|since| at > since + OUTAGE_PROBE_DELAY + SLACK)
+                || work
+                    .unavailable_since
+                    .is_some_and(|since| at > since + OUTAGE_PROBE_DELAY + SLACK)
         };
         let is_held_up = sessions().flat_map(ReaderSession::unfinished).any(has_waited_long);
-        ensure(!(is_held_up && measured.is_ready), "was ready although a record waited for a dependency")?;
+        ensure(
+            !(is_held_up && measured.is_ready),
+            "was ready although a record waited for a dependency",
+        )?;
 
         let waiting = sessions().flat_map(ReaderSession::unfinished).count() - self.counts.in_work;
         let is_all_admitted = |session: &ReaderSession| {
             session.draining_since.is_none()
                 && session.admitted(&self.rules).count() == session.unfinished().count()
         };
-        let is_right =
-            measured.waiting == waiting || measured.waiting < waiting && !sessions().all(is_all_admitted);
+        let is_right = measured.waiting == waiting
+            || measured.waiting < waiting && !sessions().all(is_all_admitted);
         ensure(is_right, "wrong number of waiting records in the metrics")?;
         let age = |of: fn(&Work) -> Option<Duration>| {
             sessions()
@@ -705,8 +786,9 @@ impl<'a> Model<'a> {
                 .min()
                 .map_or(Duration::ZERO, |first| at - first)
         };
-        let ages = age(|work| work.first_started_at).saturating_sub(SLACK)
-            ..=age(|work| Some(work.queued_at)) + SLACK;
+        let ages = age(|work| work.first_started_at).saturating_sub(SLACK)..=age(|work| {
+            Some(work.queued_at)
+        }) + SLACK;
         ensure(ages.contains(&measured.oldest_age), "wrong age in the metrics")
     }
 }

@@ -9,20 +9,24 @@ use crate::history::WorkStep::{
     Acknowledged, Completed, Ended, GaveUp, Lost, Polled, Revoked, Started, Written,
 };
 use crate::history::{
-    CallEnd, CommitResponse, ConsumerId, ConsumerState, History, ProcessorRules, Release, Step, WorkMetrics,
-    WorkStep,
+    CallEnd, CommitResponse, ConsumerId, ConsumerState, History, ProcessorRules, Release, Step,
+    WorkMetrics, WorkStep,
 };
 
 /// The events of three records. The first two have the same key.
 const RECORDS: [usize; 3] = [1, 3, 5];
 
-/// Returns the mistake in a history in which a processor has polled the records. Each step has its time in milliseconds.
+/// Returns the mistake in a history in which a processor has polled the records. Each step has its
+/// time in milliseconds.
 fn mistake(is_healthy: bool, steps: &[(u64, Step)]) -> Option<String> {
     mistake_in_partitions(is_healthy, steps.iter().cloned().map(|(millis, step)| (millis, 0, step)))
 }
 
 /// Like `mistake`, with the partition after the time of each step.
-fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32, Step)>) -> Option<String> {
+fn mistake_in_partitions(
+    is_healthy: bool,
+    steps: impl Iterator<Item = (u64, i32, Step)>,
+) -> Option<String> {
     let second = Duration::from_secs(1);
     let rules = ProcessorRules {
         order: Order::ByKey,
@@ -43,13 +47,22 @@ fn mistake_in_partitions(is_healthy: bool, steps: impl Iterator<Item = (u64, i32
         has_batches: false,
     };
     let mut history = History::default();
-    history.consumers.consumers.push(ConsumerState { processor: Some(rules), ..ConsumerState::default() });
-    let record = |(offset, key)| [Step::Returned(offset), Step::Work(WorkStep::Queued { key, bytes: 1 })];
+    history
+        .consumers
+        .consumers
+        .push(ConsumerState { processor: Some(rules), ..ConsumerState::default() });
+    let record =
+        |(offset, key)| [Step::Returned(offset), Step::Work(WorkStep::Queued { key, bytes: 1 })];
     let start = [Step::GotReader]
         .into_iter()
         .chain([(0, Some(1)), (1, Some(1)), (2, None)].into_iter().flat_map(record));
     for (millis, partition, step) in start.map(|step| (0, 0, step)).chain(steps) {
-        history.consumers.push(Duration::from_millis(millis), ConsumerId(0), ("orders", partition), step);
+        history.consumers.push(
+            Duration::from_millis(millis),
+            ConsumerId(0),
+            ("orders", partition),
+            step,
+        );
     }
     super::Verdict::of(&history, &[processor::check])
         .pop()
@@ -62,8 +75,10 @@ fn each_broken_promise_is_found() {
     let work = |step| (0, Step::Work(step));
     let call = |record, end| vec![work(Started(record)), work(Ended(record, end))];
     let commit = |offset| vec![(0, Step::Commit(offset, CommitResponse::Accepted(0)))];
-    let (done, refused) = (|record| call(record, CallEnd::Succeeded), call(first, CallEnd::Refused));
-    let (revoked, released) = (vec![work(Revoked)], |millis| vec![(millis, Step::Released(Release::Lost))]);
+    let (done, refused) =
+        (|record| call(record, CallEnd::Succeeded), call(first, CallEnd::Refused));
+    let (revoked, released) =
+        (vec![work(Revoked)], |millis| vec![(millis, Step::Released(Release::Lost))]);
     let measured = |metrics| vec![(5, Step::Work(WorkStep::Measured(metrics)))];
     let waiting = WorkMetrics { waiting: 3, ..WorkMetrics::default() };
     let cases = [
@@ -83,8 +98,14 @@ fn each_broken_promise_is_found() {
         ("started out of order", vec![done(second)]),
         ("polled beyond its bound", vec![vec![work(Polled)]]),
         ("started more work in a drain", vec![done(first), revoked.clone(), done(third)]),
-        ("ended its drain with unfinished records", vec![done(third), revoked.clone(), released(0)]),
-        ("released a partition without its commit", vec![done(first), revoked.clone(), released(0)]),
+        (
+            "ended its drain with unfinished records",
+            vec![done(third), revoked.clone(), released(0)],
+        ),
+        (
+            "released a partition without its commit",
+            vec![done(first), revoked.clone(), released(0)],
+        ),
         ("drained beyond its deadline", vec![revoked.clone(), released(12_000)]),
         (
             "released a partition with running handlers",
@@ -93,10 +114,16 @@ fn each_broken_promise_is_found() {
         ("kept a lost partition", vec![vec![work(Lost)], released(1)]),
         ("dropped a handler without a reason", vec![call(first, CallEnd::Dropped)]),
         ("retried without its pause", vec![call(first, CallEnd::Failed), done(first)]),
-        ("gave up a record with attempts", vec![call(first, CallEnd::Unavailable), vec![work(GaveUp(0))]]),
+        (
+            "gave up a record with attempts",
+            vec![call(first, CallEnd::Unavailable), vec![work(GaveUp(0))]],
+        ),
         ("called too often", vec![refused.clone(), done(first)]),
         ("skipped a failed record in silence", vec![refused.clone(), vec![work(Completed)]]),
-        ("gave up a record with attempts", vec![call(first, CallEnd::Failed), vec![work(GaveUp(0))]]),
+        (
+            "gave up a record with attempts",
+            vec![call(first, CallEnd::Failed), vec![work(GaveUp(0))]],
+        ),
         (
             "passed a dead letter without an acknowledgement",
             vec![refused.clone(), vec![work(Written(first, 0))]],
@@ -116,7 +143,10 @@ fn each_broken_promise_is_found() {
             "was ready although a record waited for a dependency",
             vec![
                 call(first, CallEnd::Unavailable),
-                vec![(2_000, Step::Work(WorkStep::Measured(WorkMetrics { is_ready: true, ..waiting })))],
+                vec![(
+                    2_000,
+                    Step::Work(WorkStep::Measured(WorkMetrics { is_ready: true, ..waiting })),
+                )],
             ],
         ),
         ("wrong counts in the metrics", vec![measured(WorkMetrics { retries: 1, ..waiting })]),
@@ -141,12 +171,17 @@ fn each_broken_promise_is_found() {
 #[test]
 fn unfair_starts_are_found() {
     let [first, _, third] = RECORDS;
-    let failures = [first, third].map(|record| [Started(record), Ended(record, CallEnd::Failed)]).concat();
-    for (expected, earlier) in
-        [("passed over a partition twice", vec![]), ("gave retries more than half of the slots", failures)]
-    {
-        let other =
-            [Step::GotReader, Step::Returned(0), Step::Work(WorkStep::Queued { key: None, bytes: 1 })];
+    let failures =
+        [first, third].map(|record| [Started(record), Ended(record, CallEnd::Failed)]).concat();
+    for (expected, earlier) in [
+        ("passed over a partition twice", vec![]),
+        ("gave retries more than half of the slots", failures),
+    ] {
+        let other = [
+            Step::GotReader,
+            Step::Returned(0),
+            Step::Work(WorkStep::Queued { key: None, bytes: 1 }),
+        ];
         let mut steps = Vec::from_iter(earlier.into_iter().map(|step| (0, 0, Step::Work(step))));
         steps.extend(other.map(|step| (0, 1, step)));
         steps.push((1_000, 0, Step::Work(Started(first))));

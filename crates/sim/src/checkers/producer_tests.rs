@@ -1,4 +1,5 @@
-//! Tests the checkers of producers with a correct history, and with histories that have exactly one error.
+//! Tests the checkers of producers with a correct history, and with histories that have exactly one
+//! error.
 
 use bytes::Bytes;
 use milena::{ErrorCode, ErrorKind};
@@ -7,14 +8,15 @@ use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
 use super::{Verdict, acknowledged, failover, failures, order, producers};
 use crate::history::{
-    Excuse, Failure, ForgottenProducer, History, Outcome, Overrun, ProduceAttempt, ProducerHistory, Queued,
-    RecordId, Sent,
+    Excuse, Failure, ForgottenProducer, History, Outcome, Overrun, ProduceAttempt, ProducerHistory,
+    Queued, RecordId, Sent,
 };
 use crate::plan::{TOPIC, secs};
 
 const TOPIC_ID: Uuid = Uuid([2; 16]);
 
-/// One producer has sent three records, which are acknowledged. `log` has the numbers of the committed ones.
+/// One producer has sent three records, which are acknowledged. `log` has the numbers of the
+/// committed ones.
 fn history(log: &[u64]) -> History {
     let mut history = History { healed_at: secs(10), ..History::default() };
     let machine = history.producers.entry(0).or_default();
@@ -28,15 +30,24 @@ fn history(log: &[u64]) -> History {
         let (id, at) = (RecordId { producer: 0, number }, secs(number));
         let outcome = Outcome::Acknowledged { partition: Some(0), offset: None };
         let queued = Some(Queued { at, client: 0, order: number });
-        let attempts =
-            vec![ProduceAttempt { at, response: Some((at, ErrorCode::NONE)), ..ProduceAttempt::default() }];
-        history
-            .sent
-            .insert(id, Sent { at, queued, outcome: Some((at, outcome)), attempts, ..Sent::default() });
+        let attempts = vec![ProduceAttempt {
+            at,
+            response: Some((at, ErrorCode::NONE)),
+            ..ProduceAttempt::default()
+        }];
+        history.sent.insert(
+            id,
+            Sent { at, queued, outcome: Some((at, outcome)), attempts, ..Sent::default() },
+        );
     }
     let mut builder = BatchBuilder::new(Vec::new());
     for number in log {
-        builder.append(0, None, Some(RecordId { producer: 0, number: *number }.to_string().as_bytes()), &[]);
+        builder.append(
+            0,
+            None,
+            Some(RecordId { producer: 0, number: *number }.to_string().as_bytes()),
+            &[],
+        );
     }
     let batch = RecordBatch::parse(&mut Bytes::from(builder.seal(Seal::default()))).unwrap();
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).push(batch, secs(0));
@@ -78,13 +89,22 @@ fn refuse_last(history: &mut History, code: ErrorCode) {
 fn forget(history: &mut History, producer_id: i64, seconds: u64) {
     let attempts = &mut last(history).attempts;
     attempts[0].response = Some((secs(3), ErrorCode::REQUEST_TIMED_OUT));
-    attempts.push(ProduceAttempt { at: secs(4), response: Some((secs(5), ErrorCode::NONE)), ..attempts[0] });
-    let forgotten =
-        ForgottenProducer { at: secs(seconds), producer_id, offset: 3, cause: Excuse::ProducerExpired };
+    attempts.push(ProduceAttempt {
+        at: secs(4),
+        response: Some((secs(5), ErrorCode::NONE)),
+        ..attempts[0]
+    });
+    let forgotten = ForgottenProducer {
+        at: secs(seconds),
+        producer_id,
+        offset: 3,
+        cause: Excuse::ProducerExpired,
+    };
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).forgotten_producers.push(forgotten);
 }
 
-/// All records are sent twice. In between, the leader forgets their producer when its log ends at this offset.
+/// All records are sent twice. In between, the leader forgets their producer when its log ends at
+/// this offset.
 fn forget_at_offset(history: &mut History, offset: i64) {
     forget(history, 0, 4);
     let attempts = last(history).attempts.clone();
@@ -113,7 +133,8 @@ fn commit_after_failover(history: &mut History, seconds: u64) {
     history.archive.log_mut(TOPIC, TOPIC_ID, 0).advances[0].1 = secs(seconds);
 }
 
-/// The records were in flight to the dead broker, behind a batch that got this code. The new leader has then reported a gap.
+/// The records were in flight to the dead broker, behind a batch that got this code. The new leader
+/// has then reported a gap.
 fn commit_after_gap(history: &mut History, seconds: u64, code: ErrorCode) {
     commit_after_failover(history, seconds);
     let attempt = |base, code: Option<ErrorCode>| ProduceAttempt {
@@ -122,8 +143,10 @@ fn commit_after_gap(history: &mut History, seconds: u64, code: ErrorCode) {
         ..ProduceAttempt::default()
     };
     for sent in history.sent.values_mut() {
-        sent.attempts
-            .splice(..0, [attempt(1, None), attempt(1, Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER))]);
+        sent.attempts.splice(
+            ..0,
+            [attempt(1, None), attempt(1, Some(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER))],
+        );
     }
     let earlier = Sent { attempts: vec![attempt(0, Some(code))], ..Sent::default() };
     history.sent.insert(RecordId { producer: 0, number: 3 }, earlier);
@@ -167,7 +190,11 @@ fn checkers_of_producers_find_exactly_the_error() {
         (ALL, |history| fail_last(history, 9, false), "written but reported as not written"),
         (ALL, |history| fail_last(history, 8, true), "failed without a reason"),
         (&[0, 1], |history| refuse_last(history, ErrorCode::TOPIC_AUTHORIZATION_FAILED), ""),
-        (&[0, 1], |history| refuse_last(history, ErrorCode::NOT_ENOUGH_REPLICAS), "failed without a reason"),
+        (
+            &[0, 1],
+            |history| refuse_last(history, ErrorCode::NOT_ENOUGH_REPLICAS),
+            "failed without a reason",
+        ),
         (
             &[0, 1],
             |history| refuse_last(history, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
@@ -206,25 +233,44 @@ fn checkers_of_producers_find_exactly_the_error() {
             },
             "",
         ),
-        (ALL, |history| machine(history).largest_request = 1_001, "a request above max.request.size"),
+        (
+            ALL,
+            |history| machine(history).largest_request = 1_001,
+            "a request above max.request.size",
+        ),
         (ALL, |history| machine(history).memory.peak = 1 << 20, "too much memory"),
         (ALL, |history| machine(history).memory.at_end = 1 << 20, "memory is not freed"),
         (ALL, |history| machine(history).has_recovered = false, "silent"),
         (ALL, |history| commit_after_failover(history, 6), ""),
         (ALL, |history| commit_after_failover(history, 7), "slow failover"),
         (ALL, |history| commit_after_gap(history, 11, ErrorCode::INVALID_TIMESTAMP), ""),
-        (ALL, |history| commit_after_gap(history, 12, ErrorCode::INVALID_TIMESTAMP), "slow failover"),
-        (ALL, |history| commit_after_gap(history, 7, ErrorCode::NOT_LEADER_OR_FOLLOWER), "slow failover"),
+        (
+            ALL,
+            |history| commit_after_gap(history, 12, ErrorCode::INVALID_TIMESTAMP),
+            "slow failover",
+        ),
+        (
+            ALL,
+            |history| commit_after_gap(history, 7, ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            "slow failover",
+        ),
     ];
     for (index, (log, change, expected)) in cases.iter().enumerate() {
         let mut history = history(log);
         change(&mut history);
         let mut violations = Verdict::of(
             &history,
-            &[acknowledged::check, order::check, failures::check, failover::check, producers::check],
+            &[
+                acknowledged::check,
+                order::check,
+                failures::check,
+                failover::check,
+                producers::check,
+            ],
         );
         violations.extend(producers::find_missed_deadlines(&history));
-        let kinds: Vec<_> = violations.iter().filter_map(|violation| violation.split(':').next()).collect();
+        let kinds: Vec<_> =
+            violations.iter().filter_map(|violation| violation.split(':').next()).collect();
         assert_eq!(kinds.concat(), *expected, "case {index}: {violations:?}");
     }
 }

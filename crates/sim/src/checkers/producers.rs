@@ -1,6 +1,8 @@
-//! Checks the guarantees of producers that cannot be seen in the logs: deadlines, size limits, memory use, and recovery after faults.
+//! Checks the guarantees of producers that cannot be seen in the logs: deadlines, size limits,
+//! memory use, and recovery after faults.
 //!
-//! `Conditions` decides which guarantees apply, given the run's settings and faults. The checkers of the logs use it too.
+//! `Conditions` decides which guarantees apply, given the run's settings and faults. The checkers
+//! of the logs use it too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +13,13 @@ use super::verdict::{Check, Verdict};
 use crate::history::{Excuse, History, Overrun, ProducerHistory, RecordId, Sent, records_of};
 use crate::plan::TOPIC;
 
-/// How late a call may end. Timers are rounded up, and a batch cannot fail while it is being compressed.
+/// How late a call may end. Timers are rounded up, and a batch cannot fail while it is being
+/// compressed.
 pub(super) const LATENESS_MAX: Duration = Duration::from_millis(20);
 /// The memory of a producer without its batches and connections: queues, metrics and metadata.
 const CLIENT_MEMORY: usize = 200 << 10;
-/// The receive buffers for one broker: two connections to its advertised address, and two to its bootstrap address.
+/// The receive buffers for one broker: two connections to its advertised address, and two to its
+/// bootstrap address.
 const BROKER_MEMORY: usize = 256 << 10;
 /// The memory of a record's `Delivery`, if the record has a batch of its own.
 const DELIVERY_MEMORY: usize = 400;
@@ -43,11 +47,12 @@ pub(crate) fn places(history: &History) -> impl Iterator<Item = Place> {
     })
 }
 
-/// The events of a run that void some of a producer's guarantees. Java's producer is the yardstick: ours may have trouble only where Java's
-/// would have had trouble too.
+/// The events of a run that void some of a producer's guarantees. Java's producer is the yardstick:
+/// ours may have trouble only where Java's would have had trouble too.
 pub(super) struct Conditions<'a> {
     pub(super) machine: &'a ProducerHistory,
-    /// Whether Java's producer would have got through this run without a timeout or a lost connection.
+    /// Whether Java's producer would have got through this run without a timeout or a lost
+    /// connection.
     pub(super) is_undisturbed: bool,
     /// Whether a broker might have rejected a batch from Java's producer.
     pub(super) may_be_refused: bool,
@@ -67,7 +72,11 @@ impl TopicLimits {
     fn of(history: &History) -> Self {
         let least = |name| {
             let values = history.topic_setting(name);
-            values.iter().filter_map(|value| value.parse::<usize>().ok()).min().unwrap_or(usize::MAX)
+            values
+                .iter()
+                .filter_map(|value| value.parse::<usize>().ok())
+                .min()
+                .unwrap_or(usize::MAX)
         };
         let millis = |time: Duration| usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
         let skew = millis(history.cluster.clock_skew_max);
@@ -91,7 +100,8 @@ impl TopicLimits {
     }
 }
 
-/// An upper bound for the encoded size of a batch whose records have `bytes` bytes. It holds even if compression makes them larger.
+/// An upper bound for the encoded size of a batch whose records have `bytes` bytes. It holds even
+/// if compression makes them larger.
 pub(super) fn on_the_wire(bytes: usize) -> usize {
     bytes.saturating_add(bytes / 16 + 160)
 }
@@ -100,7 +110,11 @@ impl<'a> Conditions<'a> {
     /// The conditions of each machine with a producer.
     pub(super) fn of_all(history: &'a History) -> BTreeMap<u32, Self> {
         let topic = TopicLimits::of(history);
-        history.producers.iter().map(|(id, machine)| (*id, Self::of(*id, machine, topic, history))).collect()
+        history
+            .producers
+            .iter()
+            .map(|(id, machine)| (*id, Self::of(*id, machine, topic, history)))
+            .collect()
     }
 
     fn of(id: u32, machine: &'a ProducerHistory, topic: TopicLimits, history: &History) -> Self {
@@ -142,10 +156,16 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
         let promises = &machine.promises;
         if promises.recovery_time.is_some() && promises.time_to_deliver >= Duration::from_secs(1) {
             let violation = (!machine.has_recovered).then(|| {
-                format!("silent: producer {id} cannot write to every partition after the faults ended")
+                format!(
+                    "silent: producer {id} cannot write to every partition after the faults ended"
+                )
             });
             let is_blocked = machine.oversized_requests.iter().any(|at| *at >= history.healed_at);
-            verdict.judge(Check::Recovery, is_blocked.then_some(Excuse::RequestTooLarge), violation);
+            verdict.judge(
+                Check::Recovery,
+                is_blocked.then_some(Excuse::RequestTooLarge),
+                violation,
+            );
         }
     }
 }
@@ -160,10 +180,15 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
         .saturating_mul(2)
         .saturating_add(CLIENT_MEMORY + machine.world.brokers * BROKER_MEMORY);
     let of_deliveries = usize::try_from(machine.queued).unwrap_or(0) * DELIVERY_MEMORY;
-    let of_all = of_client.saturating_mul(machine.clients as usize).saturating_add(of_deliveries + codecs);
+    let of_all =
+        of_client.saturating_mul(machine.clients as usize).saturating_add(of_deliveries + codecs);
     let batch_limit = if promises.is_idempotent { usize::MAX } else { promises.batch_size };
     let limits = [
-        ("a request above max.request.size", machine.largest_request, promises.max_grown_request_size),
+        (
+            "a request above max.request.size",
+            machine.largest_request,
+            promises.max_grown_request_size,
+        ),
         ("a batch above batch.size", machine.largest_batch, batch_limit),
         ("too much memory", memory.peak, of_all),
         ("memory is not freed", memory.at_end, REMAINING_MEMORY + codecs),
@@ -172,14 +197,20 @@ fn check_limits(machine: &ProducerHistory) -> Vec<(&'static str, String)> {
     exceeded.map(|(kind, bytes, limit)| (kind, format!("{bytes} bytes, at most {limit}"))).collect()
 }
 
-/// Finds the calls that have ended later than their timeouts and the freezes of their process allow.
+/// Finds the calls that have ended later than their timeouts and the freezes of their process
+/// allow.
 pub(super) fn find_missed_deadlines(history: &History) -> Vec<String> {
     let mut violations = Vec::new();
     for (id, machine) in &history.producers {
         for overrun @ Overrun { deadline, ended_at, .. } in &machine.overruns {
-            let allowed = machine.freezes.iter().fold(*deadline + LATENESS_MAX, |allowed, freeze| {
-                if *freeze.start() <= allowed { allowed.max(*freeze.end() + LATENESS_MAX) } else { allowed }
-            });
+            let allowed =
+                machine.freezes.iter().fold(*deadline + LATENESS_MAX, |allowed, freeze| {
+                    if *freeze.start() <= allowed {
+                        allowed.max(*freeze.end() + LATENESS_MAX)
+                    } else {
+                        allowed
+                    }
+                });
             if *ended_at > allowed {
                 violations.push(format!("a missed deadline: producer {id}: {overrun:?}"));
             }

@@ -1,5 +1,5 @@
-//! Checks the share group: each record is accepted, rejected or exhausted, only a program accepts one, and a confirmed one is never
-//! delivered again.
+//! Checks the share group: each record is accepted, rejected or exhausted, only a program accepts
+//! one, and a confirmed one is never delivered again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,9 +32,16 @@ pub(super) fn check(history: &History, verdict: &mut Verdict) {
             Some(_) if record.confirmed_at.is_some() && record.fetched_at > record.confirmed_at => {
                 (Some("delivered after its commit"), None)
             }
-            _ => ((record.delivery_count > rules.delivery_limit).then_some("delivered too often"), None),
+            _ => (
+                (record.delivery_count > rules.delivery_limit).then_some("delivered too often"),
+                None,
+            ),
         };
-        verdict.judge(Check::ShareGroup, excuse, kind.map(|kind| format!("{kind}: {id:?}: {record:?}")));
+        verdict.judge(
+            Check::ShareGroup,
+            excuse,
+            kind.map(|kind| format!("{kind}: {id:?}: {record:?}")),
+        );
     }
     for (written, excuse) in unhandled(history, rules) {
         let record = history.share.records.get(&written.id);
@@ -63,34 +70,49 @@ pub(crate) fn is_finished(history: &History, now: Duration) -> bool {
     })
 }
 
-/// The records that the group must deliver, and that no program has accepted or rejected, with their excuses.
+/// The records that the group must deliver, and that no program has accepted or rejected, with
+/// their excuses.
 fn unhandled(history: &History, rules: ShareRules) -> Vec<(Written, Option<Excuse>)> {
-    let is_handled = |record: &QueuedRecord| !record.accepted_on.is_empty() || !record.rejected_on.is_empty();
+    let is_handled =
+        |record: &QueuedRecord| !record.accepted_on.is_empty() || !record.rejected_on.is_empty();
     let mut started = None;
     let mut all = written(history, &[TOPIC, LEDGER]);
     let firsts = first_unknown(&all);
     all.retain(|written| {
-        let (record, partition) =
-            (history.share.records.get(&written.id), Some((written.topic_id, written.id.partition)));
-        let is_added = history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
+        let (record, partition) = (
+            history.share.records.get(&written.id),
+            Some((written.topic_id, written.id.partition)),
+        );
+        let is_added =
+            history.share.added_partitions.contains(&(written.topic_id, written.id.partition));
         if rules.starts_at_beginning || is_added || record.is_some() {
             started = partition;
         }
         started == partition
             && !record.is_some_and(is_handled)
-            && (written.transaction_state == TransactionState::Committed || !rules.is_read_committed)
+            && (written.transaction_state == TransactionState::Committed
+                || !rules.is_read_committed)
             && written.is_kept(history)
     });
     all.iter().map(|written| (*written, written.blocked_by(&firsts))).collect()
 }
 
-/// Whether the record may have had its last delivery, counting deliveries in responses that no client has received.
-fn may_be_exhausted(history: &History, rules: ShareRules, written: &Written, now: Duration) -> bool {
+/// Whether the record may have had its last delivery, counting deliveries in responses that no
+/// client has received.
+fn may_be_exhausted(
+    history: &History,
+    rules: ShareRules,
+    written: &Written,
+    now: Duration,
+) -> bool {
     let record = history.share.records.get(&written.id);
     let (count, delivered_at) =
         record.map_or((0, Duration::ZERO), |record| (record.delivery_count, record.delivered_at));
-    let lost =
-        history.share.fetches.iter().filter(|fetch| !fetch.has_response && fetch.at + FETCH_WAIT_MAX < now);
+    let lost = history
+        .share
+        .fetches
+        .iter()
+        .filter(|fetch| !fetch.has_response && fetch.at + FETCH_WAIT_MAX < now);
     let lost = lost.filter(|fetch| {
         fetch.at + FETCH_LIFETIME >= delivered_at
             && fetch.partitions.contains(&(written.topic_id, written.id.partition))

@@ -5,7 +5,9 @@ use std::time::Duration;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, RecordBatch, Seal};
 
-use crate::history::{Content, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash};
+use crate::history::{
+    Content, History, Leader, Read, RecordId, Refused, Sent, Watermark, content_hash,
+};
 
 const TOPIC: Uuid = Uuid([2; 16]);
 const OTHER_TOPIC: Uuid = Uuid([1; 16]);
@@ -58,7 +60,14 @@ fn fine() -> History {
         history.sent.insert(record(number), Sent { content, ..Sent::default() });
         builder.append(0, None, Some(record(number).to_string().as_bytes()), &[]);
         let content = (0, digest(number));
-        history.read.push(Read { at: at(3), consumer: 1, topic: "orders", partition: 0, offset, content });
+        history.read.push(Read {
+            at: at(3),
+            consumer: 1,
+            topic: "orders",
+            partition: 0,
+            offset,
+            content,
+        });
     }
     let batch = RecordBatch::parse(&mut builder.seal(Seal::default()).into()).unwrap();
     history.archive.log_mut("orders", TOPIC, 0).push(batch, at(2));
@@ -70,7 +79,10 @@ fn finds(what: &str, spoil: impl FnOnce(&mut History)) {
     let mut history = fine();
     spoil(&mut history);
     let violations = check(&history);
-    assert!(violations.iter().any(|violation| violation.contains(what)), "{what} is not in {violations:?}");
+    assert!(
+        violations.iter().any(|violation| violation.contains(what)),
+        "{what} is not in {violations:?}"
+    );
 }
 
 #[test]
@@ -80,8 +92,14 @@ fn checker_accepts_a_correct_history() {
 
 #[test]
 fn checker_finds_a_refused_offset_that_was_visible() {
-    let refused =
-        |broker| Refused { at: at(3), broker, topic_id: TOPIC, partition: 0, leader_epoch: 0, offset: 1 };
+    let refused = |broker| Refused {
+        at: at(3),
+        broker,
+        topic_id: TOPIC,
+        partition: 0,
+        leader_epoch: 0,
+        offset: 1,
+    };
     finds("refused", |history| history.refused.push(refused(1)));
     // A follower may not have it.
     let mut history = fine();
@@ -99,8 +117,12 @@ fn checker_finds_a_consumer_that_is_slow_after_a_failover() {
 
 #[test]
 fn checker_finds_changed_content() {
-    finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2));
-    finds("changed", |history| history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5));
+    finds("changed", |history| {
+        history.sent.get_mut(&record(1)).unwrap().content.digest = digest(2)
+    });
+    finds("changed", |history| {
+        history.sent.get_mut(&record(1)).unwrap().content.timestamp = Some(5)
+    });
     finds("read but not committed", |history| history.read[1].content = (0, digest(2)));
 }
 

@@ -1,18 +1,22 @@
 //! [`Verdict`]: the violations of a run, and how much each check has judged and excused.
 //!
-//! A check that excuses most of what it sees passes every seed and proves nothing. The [`Tally`] shows whether that has happened.
+//! A check that excuses most of what it sees passes every seed and proves nothing. The [`Tally`]
+//! shows whether that has happened.
 //!
-//! Excuses are needed because Kafka itself cannot keep every guarantee under every fault. For example, a leader that has forgotten a producer
-//! writes a retry a second time. But if that turned the check for duplicates off for the whole run, it would also hide a bug that
-//! duplicates another record a minute later. So a checker passes each item to `Verdict::judge` separately, with an excuse only if the event
-//! has affected that item. See "How the simulation judges a run" in docs/dev/design.md.
+//! Excuses are needed because Kafka itself cannot keep every guarantee under every fault. For
+//! example, a leader that has forgotten a producer writes a retry a second time. But if that turned
+//! the check for duplicates off for the whole run, it would also hide a bug that duplicates another
+//! record a minute later. So a checker passes each item to `Verdict::judge` separately, with an
+//! excuse only if the event has affected that item. See "How the simulation judges a run" in
+//! docs/dev/design.md.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::history::Excuse;
 
-/// A guarantee that the simulation checks. An item counts only if the run's settings provide that guarantee.
+/// A guarantee that the simulation checks. An item counts only if the run's settings provide that
+/// guarantee.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
     /// The result of a record is true.
@@ -35,7 +39,8 @@ pub(crate) enum Check {
     Commits,
     /// An assigned partition has only one owner.
     Owners,
-    /// A processor commits no unfinished record, and commits the finished ones before it gives up a partition.
+    /// A processor commits no unfinished record, and commits the finished ones before it gives up a
+    /// partition.
     Processors,
     /// A replica has the committed batches.
     Replicas,
@@ -63,7 +68,8 @@ pub(crate) enum Check {
     Runs,
 }
 
-/// For each check: how many items it has judged (`None`), and how many were exempted by each excuse.
+/// For each check: how many items it has judged (`None`), and how many were exempted by each
+/// excuse.
 #[derive(Debug, Default)]
 pub struct Tally(BTreeMap<Check, BTreeMap<Option<Excuse>, u64>>);
 
@@ -82,10 +88,12 @@ impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{:<16}{:>10}{:>9}{:>10}  excuses", "check", "judged", "excused", "% judged")?;
         for (check, counts) in &self.0 {
-            let (all, judged) = (counts.values().sum::<u64>(), counts.get(&None).copied().unwrap_or(0));
+            let (all, judged) =
+                (counts.values().sum::<u64>(), counts.get(&None).copied().unwrap_or(0));
             let (name, percent) = (format!("{check:?}"), judged as f64 * 100.0 / all as f64);
-            let excuses =
-                counts.iter().filter_map(|(excuse, count)| Some(format!("  {:?} {count}", (*excuse)?)));
+            let excuses = counts
+                .iter()
+                .filter_map(|(excuse, count)| Some(format!("  {:?} {count}", (*excuse)?)));
             writeln!(
                 f,
                 "{name:<16}{judged:>10}{:>9}{percent:>10.2}{}",
@@ -107,11 +115,18 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Counts one item, such as a record or a commit, and keeps its violation unless it has an excuse.
+    /// Counts one item, such as a record or a commit, and keeps its violation unless it has an
+    /// excuse.
     ///
-    /// An event that affects an item counts as its excuse even if the item is correct, because the check could not have failed. Where the
-    /// excuse is an event between two items, such as two results of one input, it counts only if both exist.
-    pub(crate) fn judge(&mut self, check: Check, excuse: Option<Excuse>, violation: Option<String>) {
+    /// An event that affects an item counts as its excuse even if the item is correct, because the
+    /// check could not have failed. Where the excuse is an event between two items, such as two
+    /// results of one input, it counts only if both exist.
+    pub(crate) fn judge(
+        &mut self,
+        check: Check,
+        excuse: Option<Excuse>,
+        violation: Option<String>,
+    ) {
         *self.tally.0.entry(check).or_default().entry(excuse).or_default() += 1;
         self.violations.extend(violation.filter(|_| excuse.is_none()));
     }

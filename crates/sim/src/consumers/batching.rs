@@ -1,8 +1,10 @@
-//! The loop of a member that writes its records to a database in batches. It selects on its consumer and a timer, and shares the
-//! [`UnwrittenBatch`] with its `revoked` callback through a mutex.
+//! The loop of a member that writes its records to a database in batches. It selects on its
+//! consumer and a timer, and shares the [`UnwrittenBatch`] with its `revoked` callback through a
+//! mutex.
 //!
-//! The callback holds that lock while it writes, so the loop hangs if the callback only continues while the loop polls. And a callback whose
-//! write fails drops the records, against the advice of the book, so they are lost if a commit of the loop overtakes the error.
+//! The callback holds that lock while it writes, so the loop hangs if the callback only continues
+//! while the loop polls. And a callback whose write fails drops the records, against the advice of
+//! the book, so they are lost if a commit of the loop overtakes the error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +35,8 @@ pub(super) struct UnwrittenBatch {
 }
 
 impl UnwrittenBatch {
-    /// Writes the records, and returns whether that has succeeded. They stay in the batch if it fails or is cancelled.
+    /// Writes the records, and returns whether that has succeeded. They stay in the batch if it
+    /// fails or is cancelled.
     async fn write(&mut self, program: &Program, control: &GroupControl) -> bool {
         if self.records.is_empty() {
             return true;
@@ -54,9 +57,13 @@ impl UnwrittenBatch {
         true
     }
 
-    /// Writes the records for `revoked`, and returns whether that has succeeded. It drops them if the write fails. Few
-    /// revocations find records, so the write of an empty batch can fail too.
-    pub(super) async fn write_or_drop(&mut self, program: &Program, control: &GroupControl) -> bool {
+    /// Writes the records for `revoked`, and returns whether that has succeeded. It drops them if
+    /// the write fails. Few revocations find records, so the write of an empty batch can fail too.
+    pub(super) async fn write_or_drop(
+        &mut self,
+        program: &Program,
+        control: &GroupControl,
+    ) -> bool {
         if self.must_stop(program) {
             return false;
         }
@@ -81,7 +88,8 @@ impl UnwrittenBatch {
         self.records.clear();
     }
 
-    /// Whether the program has received the error of a callback that dropped records. Until then, it is up to the client to refuse commits.
+    /// Whether the program has received the error of a callback that dropped records. Until then,
+    /// it is up to the client to refuse commits.
     fn must_stop(&self, program: &Program) -> bool {
         self.has_dropped_records && !program.listener.lock().has_unseen_error
     }
@@ -96,7 +104,8 @@ pub(super) async fn run(
     orders: &mut mpsc::UnboundedReceiver<Order>,
 ) -> LoopEnd {
     let program = &reading.program;
-    // The loop waits for the lock only when its timer fires. In between, it does not know what a callback has done to the batch.
+    // The loop waits for the lock only when its timer fires. In between, it does not know what a
+    // callback has done to the batch.
     let mut write_at = Instant::now();
     loop {
         let polled = tokio::select! {
@@ -133,7 +142,8 @@ pub(super) async fn run(
     }
 }
 
-/// Waits until `write_at`, or until a callback has failed. The next poll returns that error, so a timer would rarely fire in between by chance.
+/// Waits until `write_at`, or until a callback has failed. The next poll returns that error, so a
+/// timer would rarely fire in between by chance.
 async fn timer(program: &Program, write_at: Instant) {
     tokio::select! {
         biased;
@@ -149,7 +159,8 @@ async fn flush(reading: &Reading, control: &GroupControl, batch: &SharedBatch) -
     if batch.must_stop(program) || !batch.write(program, control).await {
         return false;
     }
-    // While faults last, the timer also commits after an empty batch, because a callback may have emptied it.
+    // While faults last, the timer also commits after an empty batch, because a callback may have
+    // emptied it.
     let is_due = program.sim.phase() == Phase::Running || reading.must_commit();
     if is_due && !program.with_state(|state| state.has_auto_commit()) {
         reading.commit(None).await;

@@ -41,29 +41,45 @@ impl Listener {
 }
 
 impl RebalanceListener for Listener {
-    async fn assigned(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> Result<()> {
+    async fn assigned(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> Result<()> {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
         for partition in &partitions {
             program.begin(*partition, Step::Assigned(StartAt::Committed));
             if program.follows(UsagePattern::Seeks, 6) {
-                Control::Member(control.clone()).seek(&program, *partition, program.random_start(None));
+                Control::Member(control.clone()).seek(
+                    &program,
+                    *partition,
+                    program.random_start(None),
+                );
             }
         }
         let result = self.end(program.work().await);
         // With KIP-848, `assigned` is called again for these partitions.
         if result.is_err() && program.settings.get("group.protocol") == Some("consumer") {
-            partitions.into_iter().for_each(|partition| program.release(partition, Release::Dropped));
+            partitions
+                .into_iter()
+                .for_each(|partition| program.release(partition, Release::Dropped));
         }
         result
     }
 
-    async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> Result<()> {
         let (partitions, program) = (self.begin(partitions), Arc::clone(&self.program));
         let mut batch = self.batch.lock().await;
         let is_written = batch.write_or_drop(&program, control).await;
         if is_written && program.plan.commits != CommitStyle::Automatic {
             // The records are redelivered if it fails.
-            if let Err(error) = program.within("commit", program.api_timeout(), control.commit()).await {
+            if let Err(error) =
+                program.within("commit", program.api_timeout(), control.commit()).await
+            {
                 program.sim.ignore_error(&error);
             }
         }

@@ -1,4 +1,5 @@
-//! A machine on which programs start, stall, lose their network, freeze, end and crash, until all faults are healed.
+//! A machine on which programs start, stall, lose their network, freeze, end and crash, until all
+//! faults are healed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +57,8 @@ impl Drop for Running {
 /// Runs one program after the other.
 pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     let mut rng = sim.plan.choices.rng(&format!("{}-machine", plan.name));
-    let (until, is_member) = (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
+    let (until, is_member) =
+        (sim.now() + sim.plan.faults_for, sim.plan.consumers.coordinator.is_some());
     let mut closes_last = is_member
         && sim.plan.consumers.has(UsagePattern::ClosesLast)
         && machine == sim.plan.consumer_ids().start;
@@ -64,8 +66,8 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
     if plan.is_prompt && sim.plan.consumers.usage.is_empty() {
         sim.history().prompt_consumers.insert(machine);
     }
-    let joins_last =
-        sim.plan.choices.world() == WorldKind::CrowdedGroup && machine + 1 == sim.plan.consumer_ids().end;
+    let joins_last = sim.plan.choices.world() == WorldKind::CrowdedGroup
+        && machine + 1 == sim.plan.consumer_ids().end;
     if sim.plan.consumers.has_backlog || joins_last {
         sim.history().consumers.changing_machines += 1;
         sleep(if joins_last { sim.plan.faults_for } else { sim.plan.faults_for / 3 }).await;
@@ -101,13 +103,15 @@ pub(super) async fn run(sim: Arc<Sim>, machine: u32, mut plan: ConsumerPlan) {
         if program.pending_faults.lock().needs_offset_reset {
             plan.settings.set("auto.offset.reset", "earliest");
         }
-        program.with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
+        program
+            .with_state(|state| (state.topics.clear(), state.owned.clear(), state.served.clear()));
     }
 }
 
 impl Running {
     fn start(program: &Arc<Program>, is_member: bool, rng: SimRng, until: Duration) -> Self {
-        let ((orders, inbox), (cancel, cancelled)) = (mpsc::unbounded_channel(), oneshot::channel());
+        let ((orders, inbox), (cancel, cancelled)) =
+            (mpsc::unbounded_channel(), oneshot::channel());
         let (sim, own) = (&program.sim, Arc::clone(program));
         let process = if is_member {
             Process::start(sim, program.machine, member::run(own, inbox, cancelled))
@@ -140,8 +144,10 @@ impl Running {
     /// Disturbs the program until it has ended, or the faults end.
     async fn disturb(&mut self) {
         let sim = Arc::clone(&self.program.sim);
-        let usage: Vec<_> =
-            DISTURBANCES.into_iter().filter(|usage_pattern| sim.plan.consumers.has(*usage_pattern)).collect();
+        let usage: Vec<_> = DISTURBANCES
+            .into_iter()
+            .filter(|usage_pattern| sim.plan.consumers.has(*usage_pattern))
+            .collect();
         while !usage.is_empty() {
             let longest = secs(self.rng.pick(&[1, 5, 15]));
             let pause = self.rng.time(ms(1), longest);
@@ -154,12 +160,17 @@ impl Running {
         }
     }
 
-    /// Keeps the member away for longer than its session and its poll interval, again and again. Most absences begin just after one of its
-    /// requests, so that the response is outdated when the member reads it.
+    /// Keeps the member away for longer than its session and its poll interval, again and again.
+    /// Most absences begin just after one of its requests, so that the response is outdated when
+    /// the member reads it.
     async fn act_as_zombie(&mut self) {
         let sim = Arc::clone(&self.program.sim);
-        let absences =
-            [UsagePattern::Freezes, UsagePattern::Freezes, UsagePattern::Stalls, UsagePattern::IsCutOff];
+        let absences = [
+            UsagePattern::Freezes,
+            UsagePattern::Freezes,
+            UsagePattern::Stalls,
+            UsagePattern::IsCutOff,
+        ];
         let absences: Vec<_> =
             absences.into_iter().filter(|absence| sim.plan.consumers.has(*absence)).collect();
         while !absences.is_empty() {
@@ -168,7 +179,8 @@ impl Running {
                 return;
             }
             let apis: Vec<_> = REQUESTS.into_iter().filter(|_| self.rng.one_in(2)).collect();
-            let _any_moment = timeout(secs(2), sim.next_request(Some(self.program.machine), &apis)).await;
+            let _any_moment =
+                timeout(secs(2), sim.next_request(Some(self.program.machine), &apis)).await;
             if sim.now() >= self.until {
                 return;
             }
@@ -193,8 +205,12 @@ impl Running {
             UsagePattern::IsCutOff => {
                 let own = MachineId::Client(self.program.machine);
                 let brokers = sim.hosts.iter().map(|host| MachineId::Broker(host.id));
-                blocked(&sim, brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(), lasts)
-                    .await;
+                blocked(
+                    &sim,
+                    brokers.flat_map(|broker| [(own, broker), (broker, own)]).collect(),
+                    lasts,
+                )
+                .await;
             }
             _ => self.process.crash(),
         }
@@ -218,8 +234,11 @@ impl Running {
                 return false;
             }
             let is_stable = sim.phase() == Phase::Draining && unsettled_partitions(&sim).is_none();
-            (stable_checks, stable_since) =
-                if is_stable { (stable_checks + 1, stable_since) } else { (0, self.program.next_event()) };
+            (stable_checks, stable_since) = if is_stable {
+                (stable_checks + 1, stable_since)
+            } else {
+                (0, self.program.next_event())
+            };
         }
         let is_in_group = !self.program.owned().is_empty();
         self.order(if is_in_group { Order::StopWithoutFaults } else { Order::Stop });
@@ -227,15 +246,18 @@ impl Running {
         true
     }
 
-    /// Whether a member with partitions has had a heartbeat accepted that it has sent since this event.
+    /// Whether a member with partitions has had a heartbeat accepted that it has sent since this
+    /// event.
     ///
-    /// A group without new records looks settled even if the member's connection has died with a host. As in Java, the member notices that
-    /// only after `request.timeout.ms`, and until then it can neither commit nor leave.
+    /// A group without new records looks settled even if the member's connection has died with a
+    /// host. As in Java, the member notices that only after `request.timeout.ms`, and until then it
+    /// can neither commit nor leave.
     fn has_reached_coordinator(&self, since: EventId) -> bool {
         let is_idle = self.program.owned().is_empty();
         let history = self.program.sim.history();
-        let mut own =
-            history.consumers.events[since..].iter().filter(|event| event.consumer == self.program.id);
+        let mut own = history.consumers.events[since..]
+            .iter()
+            .filter(|event| event.consumer == self.program.id);
         is_idle || own.any(|event| matches!(event.step, Step::Alive(sent) if sent >= since))
     }
 }

@@ -1,4 +1,5 @@
-//! A program with a member of the group. It reads with `poll`, with a stream, with a task for each partition, or with a processor.
+//! A program with a member of the group. It reads with `poll`, with a stream, with a task for each
+//! partition, or with a processor.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +17,14 @@ use super::processor;
 use super::program::{Program, partition_of, public};
 use super::reading::{ERROR_BACKOFF, LoopEnd, Order, Reading, Source};
 use crate::history::{NO_PARTITION, Release, Step};
-use crate::plan::{CommitStyle, ReadStyle, SIDE_TOPIC, SUBSCRIPTIONS, Selection, UsagePattern, ms, secs};
+use crate::plan::{
+    CommitStyle, ReadStyle, SIDE_TOPIC, SUBSCRIPTIONS, Selection, UsagePattern, ms, secs,
+};
 use crate::process;
 use crate::sim::Phase;
 
-/// The timeout of a close that must commit and leave. A third of it is enough for that with the longest backoff.
+/// The timeout of a close that must commit and leave. A third of it is enough for that with the
+/// longest backoff.
 const FAULT_FREE_CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs until it is stopped, cancelled, or a handler fails.
@@ -69,7 +73,9 @@ fn subscribe(program: &Program, consumer: &mut GroupConsumer, topics: &[&'static
         Selection::Pattern => {
             Pattern::new(&topics.join("|")).and_then(|pattern| consumer.subscribe_pattern(pattern))
         }
-        Selection::BrokerPattern => consumer.subscribe_pattern(Pattern::for_broker(topics.join("|"))),
+        Selection::BrokerPattern => {
+            consumer.subscribe_pattern(Pattern::for_broker(topics.join("|")))
+        }
     };
     match subscribed {
         Ok(()) => program.with_state(|state| state.topics = topics.to_vec()),
@@ -112,14 +118,18 @@ async fn resubscribe(program: &Program, consumer: &mut GroupConsumer) {
     let has_two_topics = program.sim.plan.consumers.side_topic.is_some();
     if !has_two_topics || program.rng().one_in(3) {
         consumer.mark_handled();
-        let patience =
-            if program.follows(UsagePattern::DropsFutures, 2) { program.up_to(ms(50)) } else { secs(5) };
+        let patience = if program.follows(UsagePattern::DropsFutures, 2) {
+            program.up_to(ms(50))
+        } else {
+            secs(5)
+        };
         // An error can only come from a rebalance callback.
         if let Ok(Err(_)) = timeout(patience, consumer.unsubscribe()).await {
             program.listener.lock().has_unseen_error = false;
         }
     }
-    let topics = if has_two_topics { program.rng().pick(&SUBSCRIPTIONS) } else { program.plan.topics };
+    let topics =
+        if has_two_topics { program.rng().pick(&SUBSCRIPTIONS) } else { program.plan.topics };
     subscribe(program, consumer, topics);
 }
 
@@ -130,7 +140,11 @@ async fn look_up(Reading { program, control, .. }: &Reading) {
         program.record(*partition, Step::AsksForCommitted);
     }
     let _any = program
-        .within("committed", program.api_timeout(), control.committed(owned.into_iter().map(public)))
+        .within(
+            "committed",
+            program.api_timeout(),
+            control.committed(owned.into_iter().map(public)),
+        )
         .await;
 }
 
@@ -177,7 +191,8 @@ async fn run_reader(reading: Reading, mut reader: PartitionReader) {
     let program = &reading.program;
     let of = reader.topic_partition();
     let partition = partition_of(&of.topic, of.partition);
-    // A few tiny records that a sleeping reader has not read must not keep whole responses in memory, including the busy partition's data.
+    // A few tiny records that a sleeping reader has not read must not keep whole responses in
+    // memory, including the busy partition's data.
     let is_quiet = program.sim.plan.consumers.side_topic.is_some_and(|topic| topic.is_busy)
         && partition.0 == SIDE_TOPIC
         && partition.1 > 0;
@@ -215,7 +230,9 @@ async fn close<F: Future<Output = Result<()>>>(
         } else {
             Duration::MAX
         };
-        if let Ok(closed) = timeout(patience, program.within("close", limit, close(limit, operation))).await {
+        if let Ok(closed) =
+            timeout(patience, program.within("close", limit, close(limit, operation))).await
+        {
             if let Err(error) = closed {
                 program.sim.visit("the close of a member failed");
                 program.sim.ignore_error(&error);
@@ -230,8 +247,10 @@ async fn close<F: Future<Output = Result<()>>>(
 async fn close_without_faults(program: &Program, close: impl Future<Output = Result<()>>) {
     let called = program.next_event();
     let expected: Vec<_> = program.with_state(|state| {
-        let handled =
-            state.owned.iter().filter(|(_, owned)| state.has_auto_commit() && owned.handled.is_some());
+        let handled = state
+            .owned
+            .iter()
+            .filter(|(_, owned)| state.has_auto_commit() && owned.handled.is_some());
         let leaves = state.setting("group.instance.id").is_none();
         handled.map(|(partition, _)| *partition).chain(leaves.then_some(NO_PARTITION)).collect()
     });

@@ -15,7 +15,8 @@ use crate::process;
 const BASE: usize = 300 << 10;
 /// The receive buffers of a broker's connections.
 const PER_BROKER: usize = 256 << 10;
-/// The responses of one broker: the unread ones, the one in flight, and the buffers that the connection reuses.
+/// The responses of one broker: the unread ones, the one in flight, and the buffers that the
+/// connection reuses.
 const RESPONSES: usize = 6;
 
 /// Runs in the process until that ends.
@@ -28,25 +29,29 @@ pub(super) async fn watch(program: Arc<Program>) {
     let (mut partitions, mut largest_batch) = (0, 0);
     loop {
         sleep(ms(500)).await;
-        let (owned, largest_received) = program.with_state(|state| (state.owned.len(), state.largest_batch));
+        let (owned, largest_received) =
+            program.with_state(|state| (state.owned.len(), state.largest_batch));
         partitions = owned.max(partitions);
         largest_batch = largest_batch.max(largest_received).max(largest_stored_batch(&program));
         // A first batch that is larger than the limit is still returned.
         let response = fetch_max + largest_batch;
-        let limit =
-            BASE + program.sim.hosts.len() * (PER_BROKER + RESPONSES * response) + partitions * 2 * response;
-        // The program collects all records of a poll before it handles the first, and so decompresses all its batches at once. A response
-        // of 7 kB can become 4 MB that way. What exceeds the responses themselves is the program's memory, and not the client's.
+        let limit = BASE
+            + program.sim.hosts.len() * (PER_BROKER + RESPONSES * response)
+            + partitions * 2 * response;
+        // The program collects all records of a poll before it handles the first, and so
+        // decompresses all its batches at once. A response of 7 kB can become 4 MB that way. What
+        // exceeds the responses themselves is the program's memory, and not the client's.
         let collected = program.collected_bytes.load(Ordering::Relaxed);
         let expanded = collected.saturating_sub(program.sim.hosts.len() * response);
         let held = process::held_bytes();
         if held > limit + expanded {
-            return program.report(&format!("too much memory: {held} bytes, with a limit of {limit}"));
+            return program
+                .report(&format!("too much memory: {held} bytes, with a limit of {limit}"));
         }
         if held > limit {
-            program
-                .sim
-                .visit("a program exceeded the limit for memory by the records that it had decompressed");
+            program.sim.visit(
+                "a program exceeded the limit for memory by the records that it had decompressed",
+            );
         }
     }
 }
@@ -59,7 +64,12 @@ pub(super) struct CollectedPoll<'a> {
 
 impl<'a> CollectedPoll<'a> {
     pub(super) fn new(program: &'a Program, records: &[Result<ConsumerRecord>]) -> Self {
-        let bytes = records.iter().flatten().filter_map(|record| record.value.as_ref()).map(Bytes::len).sum();
+        let bytes = records
+            .iter()
+            .flatten()
+            .filter_map(|record| record.value.as_ref())
+            .map(Bytes::len)
+            .sum();
         program.collected_bytes.fetch_add(bytes, Ordering::Relaxed);
         Self { program, bytes }
     }
@@ -71,8 +81,8 @@ impl Drop for CollectedPoll<'_> {
     }
 }
 
-/// Returns the size of the largest batch in the program's partitions. On a slow link, a batch occupies a buffer long before it has arrived
-/// completely.
+/// Returns the size of the largest batch in the program's partitions. On a slow link, a batch
+/// occupies a buffer long before it has arrived completely.
 fn largest_stored_batch(program: &Program) -> usize {
     let (owned, mut largest) = (program.owned(), 0);
     for ((_, partition), log) in &program.sim.history().archive.logs {

@@ -1,8 +1,9 @@
 //! Programs that read with Milena's public API, alone or in a group.
 //!
-//! Start with `reading.rs`, the main loop of all programs except those that use a `processor` or do their own `batching`.
-//! `standalone.rs` and `member.rs` build their consumers and end them. A `Program` records each step for the checkers. Each machine runs one
-//! program after the other, and disturbs them.
+//! Start with `reading.rs`, the main loop of all programs except those that use a `processor` or do
+//! their own `batching`. `standalone.rs` and `member.rs` build their consumers and end them. A
+//! `Program` records each step for the checkers. Each machine runs one program after the other, and
+//! disturbs them.
 
 mod batching;
 mod listener;
@@ -30,7 +31,12 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>) {
     for (machine, plan) in sim.plan.consumer_ids().zip(&plan.machines) {
         tasks.spawn(machine::run(Arc::clone(sim), machine, plan.clone()));
     }
-    if plan.machines.iter().filter_map(|machine| machine.processor).any(|plan| plan.has_dead_letters) {
+    if plan
+        .machines
+        .iter()
+        .filter_map(|machine| machine.processor)
+        .any(|plan| plan.has_dead_letters)
+    {
         tasks.spawn(processor::create_dead_letter_topic(Arc::clone(sim)));
     }
     if let Some(topic) = plan.side_topic {

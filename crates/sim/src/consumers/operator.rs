@@ -34,7 +34,9 @@ impl Control {
         };
         if result.is_ok() {
             program.begin(partition, Step::Sought(start));
-            if let Some(state) = program.sim.registry.cluster_state().partition(partition.0, partition.1) {
+            if let Some(state) =
+                program.sim.registry.cluster_state().partition(partition.0, partition.1)
+            {
                 program.sim.trigger(Trigger::Seek, state.leader);
             }
         }
@@ -52,21 +54,25 @@ impl Control {
         }
     }
 
-    /// Makes several calls for one partition without an `await`, so that the driver sees only their combined effect.
+    /// Makes several calls for one partition without an `await`, so that the driver sees only their
+    /// combined effect.
     pub(super) fn call_in_burst(&self, program: &Program, partition: Partition) {
         let count = program.rng().range(2, 5);
         for _ in 0..count {
             let call = program.rng().below(5);
             match (call, self) {
                 (0, Self::Member(control)) => drop(control.commit_async()),
-                (0..=2, _) => self.seek(program, partition, program.random_start(self.position(partition))),
+                (0..=2, _) => {
+                    self.seek(program, partition, program.random_start(self.position(partition)))
+                }
                 _ => self.set_paused(program, partition, call == 3),
             }
         }
         self.set_paused(program, partition, false);
     }
 
-    /// Seeks and pauses until all faults are healed. At the end of the run, it shows the positions to the checkers.
+    /// Seeks and pauses until all faults are healed. At the end of the run, it shows the positions
+    /// to the checkers.
     pub(super) async fn operate(self, program: Arc<Program>) {
         let mut paused = Vec::new();
         while program.sim.phase() == Phase::Running {
@@ -87,7 +93,9 @@ impl Control {
         }
         loop {
             sleep(ms(200)).await;
-            for partition in program.owned().into_iter().filter(|_| program.sim.phase() == Phase::Draining) {
+            for partition in
+                program.owned().into_iter().filter(|_| program.sim.phase() == Phase::Draining)
+            {
                 let position = self.position(partition);
                 program.with_state(|state| {
                     state.owned.get_mut(&partition).map(|owned| owned.position = position)

@@ -1,6 +1,8 @@
-//! A member that runs a processor. Its handlers are slow, fail and panic, and record each step for `checkers/processor.rs`.
+//! A member that runs a processor. Its handlers are slow, fail and panic, and record each step for
+//! `checkers/processor.rs`.
 //!
-//! The processor may have a batch handler instead. That one checks its batches itself, and records which records it has finished.
+//! The processor may have a batch handler instead. That one checks its batches itself, and records
+//! which records it has finished.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -14,7 +16,8 @@ use milena::processor::observer::{ProcessorEvent, ProcessorObserver};
 use milena::processor::{Backoff, Batch, BatchProcessor, HandlerError, Processor, ProcessorState};
 use milena::producer::{ProducerInterceptor, RecordInfo, RecordMetadata};
 use milena::{
-    ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Result, TopicPartition,
+    ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Result,
+    TopicPartition,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -26,24 +29,27 @@ use super::program::{Polled, Program, error_partition, partition_of};
 use super::reading::Order;
 use crate::choices::DrawnSettings;
 use crate::history::{
-    CallEnd, DEAD_LETTER_TOPIC, EventId, InputId, NO_PARTITION, Partition, ProcessorRules, Release, Step,
-    WorkMetrics, WorkStep, content_hash,
+    CallEnd, DEAD_LETTER_TOPIC, EventId, InputId, NO_PARTITION, Partition, ProcessorRules, Release,
+    Step, WorkMetrics, WorkStep, content_hash,
 };
 use crate::operator::topics;
 use crate::plan::{BatchPlan, DatabasePlan, ProcessorPlan, UsagePattern, ms, secs};
 use crate::sim::{Phase, Sim};
 use crate::{note, process};
 
-/// The time until a program that has failed starts again. Meanwhile, the error explains why it has no partitions.
+/// The time until a program that has failed starts again. Meanwhile, the error explains why it has
+/// no partitions.
 const RESTART_PAUSE: Duration = Duration::from_secs(7);
 /// The time that the driver gets to notice that max.poll.interval.ms is over.
 const LEAVE_SLACK: Duration = Duration::from_millis(10);
 
 pub(super) async fn create_dead_letter_topic(sim: Arc<Sim>) {
     let mut settings = DrawnSettings::default();
-    for (name, value) in
-        [("cleanup.policy", "delete"), ("min.insync.replicas", "1"), ("message.timestamp.type", "CreateTime")]
-    {
+    for (name, value) in [
+        ("cleanup.policy", "delete"),
+        ("min.insync.replicas", "1"),
+        ("message.timestamp.type", "CreateTime"),
+    ] {
         settings.set(name, value);
     }
     // The first dead letters may have to wait for their topic.
@@ -63,11 +69,13 @@ struct Service {
     plan: ProcessorPlan,
     windows: Mutex<Windows>,
     has_reported_stop: Mutex<bool>,
-    /// The only record of a batch handler's last call, once that call has got past the database. No other may become a dead letter.
+    /// The only record of a batch handler's last call, once that call has got past the database. No
+    /// other may become a dead letter.
     blamed: Mutex<Option<EventId>>,
     /// The dead letters of a batch handler since its last success.
     dead_letters_in_a_row: Mutex<u32>,
-    /// When the running calls began, and whether a call or a block of the thread has come close to max.poll.interval.ms.
+    /// When the running calls began, and whether a call or a block of the thread has come close to
+    /// max.poll.interval.ms.
     running_since: Mutex<Vec<Instant>>,
     has_stalled: Mutex<bool>,
     started_at: Instant,
@@ -128,7 +136,8 @@ pub(super) async fn run(
                 processor.run_until(shutdown, |record| service.handle(record)).await
             }
             AnyProcessor::Batches(processor, plan) => {
-                Box::pin(processor.run_until(shutdown, |batch| service.handle_batch(plan, batch))).await
+                Box::pin(processor.run_until(shutdown, |batch| service.handle_batch(plan, batch)))
+                    .await
             }
         }
     };
@@ -141,7 +150,8 @@ pub(super) async fn run(
     match result {
         Some(Ok(())) => {
             service.record(NO_PARTITION, WorkStep::Completed);
-            if let Some(called) = stable_since.filter(|_| program.settings.get("group.instance.id").is_none())
+            if let Some(called) =
+                stable_since.filter(|_| program.settings.get("group.instance.id").is_none())
             {
                 program.record(NO_PARTITION, Step::Closed { called });
             }
@@ -253,7 +263,9 @@ impl Drop for CallTimer<'_> {
         *service.has_stalled.lock() |= duration + LEAVE_SLACK >= service.max_poll_interval();
         let is_limited = service.plan.handler_timeout.is_none() && !service.may_freeze();
         if is_limited && duration > service.max_poll_interval() + LEAVE_SLACK {
-            service.program.report(&format!("a call ran for {duration:?}, beyond max.poll.interval.ms"));
+            service
+                .program
+                .report(&format!("a call ran for {duration:?}, beyond max.poll.interval.ms"));
         }
     }
 }
@@ -268,9 +280,11 @@ impl Service {
 
     /// Whether anything has happened that allows the status `Stuck`.
     fn may_be_stuck(&self) -> bool {
-        let is_overdue = |since: &Instant| since.elapsed() + LEAVE_SLACK >= self.max_poll_interval();
+        let is_overdue =
+            |since: &Instant| since.elapsed() + LEAVE_SLACK >= self.max_poll_interval();
         let has_frozen = self.program.pending_faults.lock().freezes > 0;
-        // Timers count whole milliseconds, so even an idle task can miss an interval of that length.
+        // Timers count whole milliseconds, so even an idle task can miss an interval of that
+        // length.
         let is_interval_tiny = self.max_poll_interval() <= LEAVE_SLACK;
         has_frozen
             || is_interval_tiny
@@ -278,7 +292,8 @@ impl Service {
             || self.running_since.lock().iter().any(is_overdue)
     }
 
-    /// Polls the run, except during the stalls of a program that blocks its thread. The client's own thread continues meanwhile.
+    /// Polls the run, except during the stalls of a program that blocks its thread. The client's
+    /// own thread continues meanwhile.
     async fn run_unless_blocked<T>(
         &self,
         run: impl Future<Output = T>,
@@ -304,7 +319,8 @@ impl Service {
             };
 
             // The task may have slept before the stall began, or one stall may follow another.
-            *self.has_stalled.lock() |= polled_at.elapsed() + stall + LEAVE_SLACK >= self.max_poll_interval();
+            *self.has_stalled.lock() |=
+                polled_at.elapsed() + stall + LEAVE_SLACK >= self.max_poll_interval();
             let freezes = faults.lock().freezes;
             self.record(NO_PARTITION, WorkStep::Blocked);
             sleep(stall).await;
@@ -313,13 +329,16 @@ impl Service {
             let is_overdue = stall > self.max_poll_interval() + LEAVE_SLACK && has_driver_run;
             self.record(NO_PARTITION, WorkStep::Unblocked { after: stall, is_overdue });
             if is_overdue {
-                self.program.sim.visit("a processor blocked its thread beyond max.poll.interval.ms");
+                self.program
+                    .sim
+                    .visit("a processor blocked its thread beyond max.poll.interval.ms");
                 let status = control.status();
                 if status.is_live()
                     || !control.assignment().is_empty() && self.program.sim.phase() != Phase::Over
                 {
-                    self.program
-                        .report(&format!("kept its partitions or stayed live while blocked: {status}"));
+                    self.program.report(&format!(
+                        "kept its partitions or stayed live while blocked: {status}"
+                    ));
                 }
             }
         }
@@ -335,18 +354,24 @@ impl Service {
         ms(self.program.settings.number("max.poll.interval.ms").unwrap_or(300_000).unsigned_abs())
     }
 
-    /// Whether max.poll.interval.ms is so short that the member can lose its partitions without any fault.
+    /// Whether max.poll.interval.ms is so short that the member can lose its partitions without any
+    /// fault.
     fn has_short_rebalance_timeout(&self) -> bool {
         let (plan, own) = (&self.program.sim.plan, self.max_poll_interval());
-        // Half of max.poll.interval.ms remains after a drain. Two commits and three heartbeats can follow, with round trips of up to 300
-        // ms.
+        // Half of max.poll.interval.ms remains after a drain. Two commits and three heartbeats can
+        // follow, with round trips of up to 300 ms.
         let may_revoke_late = plan.has_distant_links() && own / 2 < ms(5 * 300);
-        // A rebalance can take the longest interval of any member, but JoinGroup times out 5 s after the member's own. A static member
-        // then cannot rule out that it has missed a generation.
-        let mut others =
-            plan.consumers.machines.iter().filter_map(|other| other.settings.number("max.poll.interval.ms"));
+        // A rebalance can take the longest interval of any member, but JoinGroup times out 5 s
+        // after the member's own. A static member then cannot rule out that it has missed a
+        // generation.
+        let mut others = plan
+            .consumers
+            .machines
+            .iter()
+            .filter_map(|other| other.settings.number("max.poll.interval.ms"));
         let may_time_out = others.any(|other| ms(other.unsigned_abs()) >= own + secs(5));
-        may_revoke_late || (may_time_out && self.program.settings.get("group.instance.id").is_some())
+        may_revoke_late
+            || (may_time_out && self.program.settings.get("group.instance.id").is_some())
     }
 
     fn configure(self: &Arc<Self>, consumer: GroupConsumer) -> Result<AnyProcessor> {
@@ -386,14 +411,18 @@ impl Service {
                     processor = processor.handler_timeout(timeout);
                 }
                 if plan.has_dead_letters {
-                    processor = processor.dead_letter(&self.dead_letter_producer()?, DEAD_LETTER_TOPIC);
+                    processor =
+                        processor.dead_letter(&self.dead_letter_producer()?, DEAD_LETTER_TOPIC);
                 }
                 processor
             }};
         }
         if let Some(batches @ BatchPlan { max_records, max_bytes, max_wait }) = plan.batches {
-            let processor =
-                consumer.process_batches().max_records(max_records).max_bytes(max_bytes).max_wait(max_wait);
+            let processor = consumer
+                .process_batches()
+                .max_records(max_records)
+                .max_bytes(max_bytes)
+                .max_wait(max_wait);
             return Ok(AnyProcessor::Batches(with_common_settings!(processor), batches));
         }
         let processor = consumer
@@ -417,7 +446,9 @@ impl Service {
     fn observe(&self, event: ProcessorEvent<'_>) {
         let own = |partition: &TopicPartition| partition_of(&partition.topic, partition.partition);
         match event {
-            ProcessorEvent::Assigned(partition) => self.program.begin(own(partition), Step::GotReader),
+            ProcessorEvent::Assigned(partition) => {
+                self.program.begin(own(partition), Step::GotReader)
+            }
             ProcessorEvent::Polled(records) => self.receive(records),
             ProcessorEvent::Written(record, is_written) => self.note_write(record, is_written),
             ProcessorEvent::Revoked(partition) => {
@@ -427,7 +458,9 @@ impl Service {
                 self.program.sim.visit("a processor lost a partition");
                 self.record(own(partition), WorkStep::Lost);
             }
-            ProcessorEvent::Stopping if !std::mem::replace(&mut *self.has_reported_stop.lock(), true) => {
+            ProcessorEvent::Stopping
+                if !std::mem::replace(&mut *self.has_reported_stop.lock(), true) =>
+            {
                 self.record(NO_PARTITION, WorkStep::Stopping);
             }
             ProcessorEvent::Stopping => {}
@@ -446,7 +479,8 @@ impl Service {
     fn receive(&self, records: &mut ConsumerRecords) {
         let partition = partition_of(&records.topic, records.partition);
         self.record(partition, WorkStep::Polled);
-        // The records share this copy of the name. Its address distinguishes them from the same records in another poll.
+        // The records share this copy of the name. Its address distinguishes them from the same
+        // records in another poll.
         records.topic = Arc::from(&*records.topic);
         for record in records.iter().flatten() {
             let key = record.key.as_deref().map(|key| content_hash(Some(key), None, []));
@@ -466,8 +500,9 @@ impl Service {
             known.offset == record.offset && Arc::ptr_eq(&known.topic, &record.topic)
         };
         let windows = self.windows.lock();
-        let found =
-            windows.get(&partition).and_then(|window| window.iter().find(|((known, _), _)| is_same(known)));
+        let found = windows
+            .get(&partition)
+            .and_then(|window| window.iter().find(|((known, _), _)| is_same(known)));
         if found.is_none() {
             self.program.report(&format!(
                 "worked on a record that does not wait, at {} of {partition:?}",
@@ -480,7 +515,8 @@ impl Service {
     fn finish(&self, partition: Partition, returned: EventId) {
         let mut windows = self.windows.lock();
         let window = windows.entry(partition).or_default();
-        if let Some((_, is_finished)) = window.iter_mut().find(|((_, known), _)| *known == returned) {
+        if let Some((_, is_finished)) = window.iter_mut().find(|((_, known), _)| *known == returned)
+        {
             *is_finished = true;
         }
         while let Some((polled, _)) = window.pop_front_if(|(_, is_finished)| *is_finished) {
@@ -519,8 +555,11 @@ impl Service {
         let mut call = Call { service: self, partition, returned, end: CallEnd::Dropped };
         if let Some(database) = plan.database {
             call.end = CallEnd::DroppedInDependency;
-            let failure = if database.blames_records { CallEnd::Refused } else { CallEnd::Unavailable };
-            milena::dependency(self.query(database, &record)).await.inspect_err(|_| call.end = failure)?;
+            let failure =
+                if database.blames_records { CallEnd::Refused } else { CallEnd::Unavailable };
+            milena::dependency(self.query(database, &record))
+                .await
+                .inspect_err(|_| call.end = failure)?;
             call.end = CallEnd::Dropped;
             self.record(partition, WorkStep::DependencyAnswered(returned));
         }
@@ -541,7 +580,8 @@ impl Service {
         match call.end {
             CallEnd::Succeeded => Ok(()),
             CallEnd::Refused => Err(HandlerError::permanent("the record is invalid")),
-            // Unlike `panic!`, this does not call the hook that reports panics as errors of the run.
+            // Unlike `panic!`, this does not call the hook that reports panics as errors of the
+            // run.
             _ if fault == Some(3) => std::panic::resume_unwind(Box::new("the handler has a bug")),
             _ => Err("the database is busy".into()),
         }
@@ -558,7 +598,9 @@ impl Service {
         *self.blamed.lock() = None;
         if let (Some(database), Some(record)) = (plan.database, records.first()) {
             let answer = milena::dependency(self.query(database, record)).await;
-            answer.inspect_err(|_| *self.blamed.lock() = only_record.filter(|_| database.blames_records))?;
+            answer.inspect_err(|_| {
+                *self.blamed.lock() = only_record.filter(|_| database.blames_records)
+            })?;
         }
         *self.blamed.lock() = only_record;
 
@@ -567,8 +609,9 @@ impl Service {
             sleep(program.up_to(plan.work_time)).await;
         }
         // A record is bad in every call that has it, so that halving can find it.
-        let hashes =
-            batch.iter().map(|(_, returned)| content_hash(Some(&(*returned as u64).to_be_bytes()), None, []));
+        let hashes = batch
+            .iter()
+            .map(|(_, returned)| content_hash(Some(&(*returned as u64).to_be_bytes()), None, []));
         let is_bad = |(hash, _): &(u64, _)| is_running && hash % 1_000 < plan.faults_per_mille;
         let fault = hashes.zip(&records).filter(is_bad).min_by_key(|(hash, _)| *hash);
         match (program.work().await, fault.map(|(hash, record)| (hash / 1_000 % 6, record))) {
@@ -579,7 +622,8 @@ impl Service {
             }
             // The handler names a record that may be good, or outside of the batch.
             (_, Some((3, record))) => {
-                let neighbour = ConsumerRecord::new(&*record.topic, record.partition, record.offset + 1);
+                let neighbour =
+                    ConsumerRecord::new(&*record.topic, record.partition, record.offset + 1);
                 return Err(HandlerError::bad_record(&neighbour, "the next record is invalid"));
             }
             (_, Some((4, _))) => std::panic::resume_unwind(Box::new("the handler has a bug")),
@@ -594,7 +638,8 @@ impl Service {
         Ok(())
     }
 
-    /// Like [`find`](Self::find) for a batch, which must have the oldest unfinished records of each of its partitions, in order.
+    /// Like [`find`](Self::find) for a batch, which must have the oldest unfinished records of each
+    /// of its partitions, in order.
     fn find_batch(&self, records: &[ConsumerRecord]) -> Vec<(Partition, EventId)> {
         let windows = self.windows.lock();
         let mut oldest_first: BTreeMap<_, _> =
@@ -615,7 +660,11 @@ impl Service {
         batch
     }
 
-    async fn query(&self, database: DatabasePlan, record: &ConsumerRecord) -> Result<(), HandlerError> {
+    async fn query(
+        &self,
+        database: DatabasePlan,
+        record: &ConsumerRecord,
+    ) -> Result<(), HandlerError> {
         let program = &self.program;
         let is_concerned = record.partition % database.partition_step == 0
             && content_hash(record.key.as_deref(), None, []).is_multiple_of(database.key_step);
@@ -641,7 +690,9 @@ impl Service {
         let program = &self.program;
         note!(program.sim.trace, "c{} ends: {error}", program.machine);
         match (error_partition(error), error.offset()) {
-            (Some(partition), Some(offset)) if error.to_string().starts_with("the record at offset") => {
+            (Some(partition), Some(offset))
+                if error.to_string().starts_with("the record at offset") =>
+            {
                 program.sim.visit("a record ended a processor");
                 self.record(partition, WorkStep::GaveUp(offset));
             }
@@ -658,7 +709,8 @@ impl Service {
             }
             _ => program.note_error(error),
         }
-        let has_no_position = matches!(error.kind(), ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated);
+        let has_no_position =
+            matches!(error.kind(), ErrorKind::OffsetOutOfRange | ErrorKind::LogTruncated);
         program.pending_faults.lock().needs_offset_reset = has_no_position;
     }
 }

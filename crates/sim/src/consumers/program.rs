@@ -13,7 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::choices::DrawnSettings;
 use crate::history::{
-    ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Read, Release, Step,
+    ConsumerId, ConsumerState, EventId, InputId, NO_PARTITION, Owned, Partition, Read, Release,
+    Step,
 };
 use crate::memory::AccountGuard;
 use crate::note;
@@ -37,7 +38,8 @@ pub(super) struct PendingFaults {
     pub(super) needs_offset_reset: bool,
 }
 
-/// What the program's rebalance listener is doing. Other commits must fail at once while either field is true (behaviour listener_02).
+/// What the program's rebalance listener is doing. Other commits must fail at once while either
+/// field is true (behaviour listener_02).
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct ListenerStatus {
     pub(super) is_running: bool,
@@ -72,7 +74,8 @@ impl Program {
         rng: SimRng,
     ) -> Arc<Self> {
         let consumers = &mut sim.history().consumers.consumers;
-        let (id, mut settings) = (ConsumerId(consumers.len()), extreme.unwrap_or(&plan.settings).clone());
+        let (id, mut settings) =
+            (ConsumerId(consumers.len()), extreme.unwrap_or(&plan.settings).clone());
         settings.set("client.id", id.client_id());
         consumers.push(ConsumerState {
             machine,
@@ -118,7 +121,8 @@ impl Program {
         self.rng().time(Duration::ZERO, longest)
     }
 
-    /// Whether the program should use this usage pattern now. Until all faults are healed, it does so with a probability of 1 in `odds`.
+    /// Whether the program should use this usage pattern now. Until all faults are healed, it does
+    /// so with a probability of 1 in `odds`.
     pub(super) fn follows(&self, usage_pattern: UsagePattern, odds: u64) -> bool {
         self.sim.phase() == Phase::Running
             && self.sim.plan.consumers.has(usage_pattern)
@@ -145,7 +149,8 @@ impl Program {
     }
 
     pub(super) fn report(&self, violation: &str) {
-        let violation = format!("{violation}: c{} {:?} at {:?}", self.machine, self.id, self.sim.now());
+        let violation =
+            format!("{violation}: c{} {:?} at {:?}", self.machine, self.id, self.sim.now());
         self.sim.history().consumers.violations.push(violation);
     }
 
@@ -172,7 +177,8 @@ impl Program {
         });
         if !was_served {
             self.report(&format!(
-                "invented a record that no broker has sent, or an aborted one, at {offset} of {partition:?}"
+                "invented a record that no broker has sent, or an aborted one, at {offset} of \
+                 {partition:?}"
             ));
         }
         self.sim.history().read.push(Read {
@@ -190,13 +196,15 @@ impl Program {
     /// The work of a handler or of a callback. Returns whether it has succeeded.
     pub(super) async fn work(&self) -> bool {
         let stall = self.pending_faults.lock().stall.take();
-        let pause = stall.or_else(|| self.follows(UsagePattern::WorksSlowly, 3).then(|| self.up_to(ms(100))));
+        let pause = stall
+            .or_else(|| self.follows(UsagePattern::WorksSlowly, 3).then(|| self.up_to(ms(100))));
         if let Some(pause) = pause {
             sleep(pause).await;
         }
         // Most failures come in the middle of a poll's records.
-        let fails =
-            self.pending_faults.lock().fails && self.sim.phase() == Phase::Running && self.rng().one_in(3);
+        let fails = self.pending_faults.lock().fails
+            && self.sim.phase() == Phase::Running
+            && self.rng().one_in(3);
         self.pending_faults.lock().fails &= !fails;
         !fails
     }
@@ -208,7 +216,8 @@ impl Program {
         let history = &mut self.sim.history().consumers;
         let state = &mut history.consumers[self.id.0];
         let is_member = state.is_member();
-        if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned) {
+        if let Some(owned) = state.owned.get_mut(&partition).filter(|owned| owned.since < *returned)
+        {
             (owned.handled, owned.is_uncommitted) = (Some(record.offset + 1), is_member);
         }
     }
@@ -246,7 +255,12 @@ impl Program {
     }
 
     /// Awaits a call that must end within `limit`, unless the process freezes meanwhile.
-    pub(super) async fn within<T>(&self, name: &str, limit: Duration, call: impl Future<Output = T>) -> T {
+    pub(super) async fn within<T>(
+        &self,
+        name: &str,
+        limit: Duration,
+        call: impl Future<Output = T>,
+    ) -> T {
         let (mut call, mut wait) = (pin!(call), limit + DEADLINE_SLACK);
         loop {
             let freezes = self.pending_faults.lock().freezes;

@@ -92,7 +92,8 @@ impl Reading {
     pub(super) fn start(program: &Arc<Program>, control: Control) -> Self {
         process::spawn(control.clone().operate(Arc::clone(program)));
         process::spawn(memory::watch(Arc::clone(program)));
-        let mut reading = Self { program: Arc::clone(program), control, worker: None, kept: Arc::default() };
+        let mut reading =
+            Self { program: Arc::clone(program), control, worker: None, kept: Arc::default() };
         if program.plan.has_worker {
             let (worker, queue) = mpsc::channel(WORKER_QUEUE);
             process::spawn(reading.clone().run_worker(queue));
@@ -140,8 +141,10 @@ impl Reading {
             };
             let Some(polled) = polled else { return LoopEnd::NoMoreRecords };
             let _collected = memory::CollectedPoll::new(program, &polled);
-            let polled: Vec<_> =
-                polled.into_iter().map(|record| record.map(|record| program.receive(record))).collect();
+            let polled: Vec<_> = polled
+                .into_iter()
+                .map(|record| record.map(|record| program.receive(record)))
+                .collect();
             let mut last = None;
             for record in polled {
                 let goes_on = match (record, &self.worker) {
@@ -226,7 +229,8 @@ impl Reading {
         })
     }
 
-    /// Commits in the program's style, after the work on a poll's last record. Returns false if a commit has failed.
+    /// Commits in the program's style, after the work on a poll's last record. Returns false if a
+    /// commit has failed.
     async fn commit_after(&self, last: &ConsumerRecord, reader: Option<&PartitionReader>) -> bool {
         let (program, Some(control)) = (&self.program, self.group()) else { return true };
         let partition = partition_of(&last.topic, last.partition);
@@ -245,12 +249,19 @@ impl Reading {
                 drop(control.commit_async());
                 true
             }
-            CommitStyle::Record => confirm(program, Some(partition), control.commit_record(last)).await,
+            CommitStyle::Record => {
+                confirm(program, Some(partition), control.commit_record(last)).await
+            }
         }
     }
 
     /// Commits or stores a record of an earlier assignment. That must have no effect.
-    async fn use_kept_record(&self, control: &GroupControl, partition: Partition, last: &ConsumerRecord) {
+    async fn use_kept_record(
+        &self,
+        control: &GroupControl,
+        partition: Partition,
+        last: &ConsumerRecord,
+    ) {
         let program = &self.program;
         if !program.follows(UsagePattern::KeepsRecords, 2) {
             return;
@@ -262,17 +273,20 @@ impl Reading {
             if self.stores_offsets() {
                 control.store(&old).expect("the program stores offsets");
             }
-            let _refused =
-                program.within("commit_record", program.api_timeout(), control.commit_record(&old)).await;
+            let _refused = program
+                .within("commit_record", program.api_timeout(), control.commit_record(&old))
+                .await;
         }
     }
 
-    /// Commits all handled records, of one reader or of the whole consumer. Returns whether that has succeeded.
+    /// Commits all handled records, of one reader or of the whole consumer. Returns whether that
+    /// has succeeded.
     pub(super) async fn commit(&self, reader: Option<&PartitionReader>) -> bool {
         match (reader, self.group()) {
             (Some(reader), _) => {
                 let of = reader.topic_partition();
-                confirm(&self.program, Some(partition_of(&of.topic, of.partition)), reader.commit()).await
+                confirm(&self.program, Some(partition_of(&of.topic, of.partition)), reader.commit())
+                    .await
             }
             (None, Some(control)) => confirm(&self.program, None, control.commit()).await,
             (None, None) => true,
@@ -294,7 +308,8 @@ async fn next_order(
     }
 }
 
-/// The error of a standalone consumer whose partitions have all failed. The errors of these partitions come before it.
+/// The error of a standalone consumer whose partitions have all failed. The errors of these
+/// partitions come before it.
 fn is_without_partitions(error: &Error) -> bool {
     error.kind() == ErrorKind::Refused && error.code().is_none() && error.partition().is_none()
 }
@@ -307,7 +322,8 @@ fn is_outdated(program: &Program, partition: Partition, since: EventId) -> bool 
     })
 }
 
-/// Awaits a commit of the handled records of one partition, or of all. Records what its success means, and returns whether it has succeeded.
+/// Awaits a commit of the handled records of one partition, or of all. Records what its success
+/// means, and returns whether it has succeeded.
 pub(super) async fn confirm(
     program: &Program,
     of: Option<Partition>,
@@ -322,7 +338,9 @@ pub(super) async fn confirm(
         });
         match program.within("commit during a callback", Duration::ZERO, commit).await {
             Ok(()) => {
-                program.report(&format!("overtaken callback: a commit has succeeded despite {listener:?}"));
+                program.report(&format!(
+                    "overtaken callback: a commit has succeeded despite {listener:?}"
+                ));
             }
             Err(error) => program.sim.ignore_error(&error),
         }
@@ -330,11 +348,15 @@ pub(super) async fn confirm(
     }
     let called = program.next_event();
     let covered: Vec<_> = program.with_state(|state| {
-        let owned = state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));
+        let owned =
+            state.owned.iter().filter(|(partition, _)| of.is_none_or(|of| of == **partition));
         owned.filter_map(|(partition, owned)| Some((*partition, owned.handled?))).collect()
     });
-    let patience =
-        if program.follows(UsagePattern::DropsFutures, 4) { program.up_to(ms(20)) } else { Duration::MAX };
+    let patience = if program.follows(UsagePattern::DropsFutures, 4) {
+        program.up_to(ms(20))
+    } else {
+        Duration::MAX
+    };
     match timeout(patience, program.within("commit", program.api_timeout(), commit)).await {
         Ok(Ok(())) => {
             for (partition, offset) in covered {

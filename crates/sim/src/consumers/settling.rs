@@ -1,4 +1,5 @@
-//! The state at the end of a run: each partition has one owner, which has handled and committed all its records.
+//! The state at the end of a run: each partition has one owner, which has handled and committed all
+//! its records.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,19 +8,26 @@ use crate::history::{ConsumerId, ConsumerState, Excuse, Partition, Step};
 use crate::plan::{SIDE_TOPIC, TOPIC};
 use crate::sim::Sim;
 
-/// A member that its group rejected within this time is allowed to be idle, because it has had an error that explains why.
+/// A member that its group rejected within this time is allowed to be idle, because it has had an
+/// error that explains why.
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(8);
 
-/// A consumer that has handled a record within this time makes progress. Small fetches and narrow links can make it slow.
+/// A consumer that has handled a record within this time makes progress. Small fetches and narrow
+/// links can make it slow.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(12);
-/// The longest wait for slow consumers. One that needs longer is assumed to be reprocessing the same records forever.
+/// The longest wait for slow consumers. One that needs longer is assumed to be reprocessing the
+/// same records forever.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3_000);
 
 /// Whether the run must wait for consumers that are slow.
 pub(crate) fn is_catching_up(sim: &Sim) -> bool {
     let history = sim.history();
-    let mut recent =
-        history.consumers.events.iter().rev().take_while(|event| event.at + PROGRESS_INTERVAL > sim.now());
+    let mut recent = history
+        .consumers
+        .events
+        .iter()
+        .rev()
+        .take_while(|event| event.at + PROGRESS_INTERVAL > sim.now());
     sim.now() < RUN_TIME_MAX && recent.any(|event| matches!(event.step, Step::Handled(_)))
 }
 
@@ -42,7 +50,8 @@ fn find_unsettled(sim: &Sim, excuses: &mut Vec<Excuse>) -> Option<String> {
     let ends = ends(sim);
     let history = sim.history();
     let is_refused = |consumer: &&ConsumerState| {
-        consumer.owned.is_empty() && consumer.refused_at.is_some_and(|at| at + REFUSAL_INTERVAL > sim.now())
+        consumer.owned.is_empty()
+            && consumer.refused_at.is_some_and(|at| at + REFUSAL_INTERVAL > sim.now())
     };
     let running = history.consumers.consumers.iter().filter(|consumer| !consumer.topics.is_empty());
     let (refused, consumers): (Vec<_>, Vec<_>) = running.partition(is_refused);
@@ -59,7 +68,8 @@ fn find_unsettled(sim: &Sim, excuses: &mut Vec<Excuse>) -> Option<String> {
             .filter_map(|consumer| Some((consumer.machine, consumer.owned.get(partition)?)))
             .collect();
         let is_wanted = consumers.iter().any(|consumer| consumer.topics.contains(&partition.0));
-        // A consumer may have created the side topic with more partitions than it assigns to itself.
+        // A consumer may have created the side topic with more partitions than it assigns to
+        // itself.
         let is_extra = partition.0 == SIDE_TOPIC
             && sim.plan.consumers.coordinator.is_none()
             && sim.plan.consumers.side_topic.is_some_and(|topic| partition.1 >= topic.partitions);
@@ -99,8 +109,11 @@ fn find_unsettled(sim: &Sim, excuses: &mut Vec<Excuse>) -> Option<String> {
 /// The partitions that exist, with the high watermarks of their leaders.
 fn ends(sim: &Sim) -> Vec<(Partition, Option<i64>)> {
     let state = sim.registry.cluster_state();
-    let replicas: Vec<_> =
-        sim.hosts.iter().flat_map(|host| host.replicas().into_iter().map(|view| (host.id, view))).collect();
+    let replicas: Vec<_> = sim
+        .hosts
+        .iter()
+        .flat_map(|host| host.replicas().into_iter().map(|view| (host.id, view)))
+        .collect();
     let mut ends = Vec::new();
     for (name, topic) in
         [TOPIC, SIDE_TOPIC].into_iter().filter_map(|name| Some((name, state.topics.get(name)?)))

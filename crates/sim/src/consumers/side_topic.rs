@@ -32,7 +32,10 @@ pub(super) async fn fill(sim: Arc<Sim>, topic: SideTopic) {
     process.crash();
 }
 
-async fn write(sim: &Sim, SideTopic { partitions, is_busy, is_transactional }: SideTopic) -> Result<()> {
+async fn write(
+    sim: &Sim,
+    SideTopic { partitions, is_busy, is_transactional }: SideTopic,
+) -> Result<()> {
     let mut rng = sim.plan.choices.rng(SIDE_TOPIC);
     // Consumers may subscribe before the topic exists.
     let longest = secs(rng.pick(&[0, 0, 5]));
@@ -41,8 +44,9 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy, is_transactional }: S
     // Many replicas would make the run slow.
     let replicas = if partitions > 4 || is_busy { 1 } else { sim.plan.brokers.len().min(3) };
     let topic = match sim.plan.brokers.first().filter(|_| is_busy) {
-        // One response then has records of all partitions. If the broker is going to be replaced, use its successor, because the
-        // request may arrive after the operator has removed the old one.
+        // One response then has records of all partitions. If the broker is going to be replaced,
+        // use its successor, because the request may arrive after the operator has removed the old
+        // one.
         Some(broker) => NewTopic::new(SIDE_TOPIC)
             .assignments((0..partitions).map(|_| vec![broker + sim.plan.spare_ids]).collect()),
         None => NewTopic::new(SIDE_TOPIC)
@@ -77,13 +81,16 @@ async fn write(sim: &Sim, SideTopic { partitions, is_busy, is_transactional }: S
         return Ok(());
     }
     let builder = Producer::builder(sim.plan.bootstrap()).set("allow.auto.create.topics", "false");
-    let producer = builder.set("delivery.timeout.ms", "4000").set("request.timeout.ms", "3000").build()?;
+    let producer =
+        builder.set("delivery.timeout.ms", "4000").set("request.timeout.ms", "3000").build()?;
     let mut large_records = if is_busy { LARGE_RECORDS } else { 0 };
 
     while sim.phase() == Phase::Running {
         let partition =
-            i32::try_from(rng.range(is_busy.into(), (partitions - 1).unsigned_abs().into())).unwrap_or(0);
-        let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(partition).value(TINY)).await;
+            i32::try_from(rng.range(is_busy.into(), (partitions - 1).unsigned_abs().into()))
+                .unwrap_or(0);
+        let _delivery =
+            producer.send(Record::to(SIDE_TOPIC).partition(partition).value(TINY)).await;
         for _ in 0..large_records.min(if sim.plan.consumers.has_backlog { 20 } else { 3 }) {
             let _delivery = producer.send(Record::to(SIDE_TOPIC).partition(0).value(&large)).await;
             large_records -= 1;
@@ -102,7 +109,8 @@ async fn keep_writing_transactions(sim: &Sim, id: &str, partitions: i32, mut rng
     }
 }
 
-/// Commits most transactions, and aborts the others. If the program ends with an open one, the coordinator aborts it after its timeout.
+/// Commits most transactions, and aborts the others. If the program ends with an open one, the
+/// coordinator aborts it after its timeout.
 async fn write_transactions(sim: &Sim, id: &str, partitions: i32, rng: &mut SimRng) -> Result<()> {
     let bootstrap = sim.plan.bootstrap();
     let properties = [
@@ -117,7 +125,8 @@ async fn write_transactions(sim: &Sim, id: &str, partitions: i32, rng: &mut SimR
     while sim.phase() == Phase::Running {
         let mut transaction = producer.begin().await?;
         for _ in 0..rng.range(1, 5) {
-            let partition = i32::try_from(rng.below(partitions.min(2).unsigned_abs().into())).unwrap_or(0);
+            let partition =
+                i32::try_from(rng.below(partitions.min(2).unsigned_abs().into())).unwrap_or(0);
             transaction.send(Record::to(SIDE_TOPIC).partition(partition).value(TINY)).await?;
             sleep(rng.time(ms(0), ms(200))).await;
         }

@@ -44,7 +44,8 @@ async fn read(
 ) {
     let program = &reading.program;
     loop {
-        // The same assignment again must change nothing, even for a partition that has failed (behaviour consumer_05).
+        // The same assignment again must change nothing, even for a partition that has failed
+        // (behaviour consumer_05).
         if let Err(error) = consumer.assign(assigned.iter().cloned()) {
             program.note_error(&error);
         }
@@ -68,10 +69,13 @@ async fn read(
                 let _any = program
                     .within("partitions_for", program.api_timeout(), consumer.partitions_for(TOPIC))
                     .await;
-                let _any =
-                    program.within("offsets_for", program.api_timeout(), consumer.offsets_for(starts)).await;
+                let _any = program
+                    .within("offsets_for", program.api_timeout(), consumer.offsets_for(starts))
+                    .await;
             }
-            LoopEnd::NoMoreRecords => return program.report("ended, though the consumer is not closed"),
+            LoopEnd::NoMoreRecords => {
+                return program.report("ended, though the consumer is not closed");
+            }
             LoopEnd::Ordered(Order::Stop | Order::StopWithoutFaults) | LoopEnd::Failed => return,
         }
     }
@@ -92,13 +96,18 @@ fn assign(
             plan.consumers.side_topic.map_or(0, |topic| topic.partitions)
         }
     };
-    let partitions =
-        program.plan.topics.iter().flat_map(|topic| (0..count(*topic)).map(|partition| (*topic, partition)));
+    let partitions = program
+        .plan
+        .topics
+        .iter()
+        .flat_map(|topic| (0..count(*topic)).map(|partition| (*topic, partition)));
     let starts: Vec<_> =
         partitions.map(|partition| (partition, start(control.position(partition)))).collect();
     let assigned: AssignedStarts = starts.iter().map(|(of, start)| (public(*of), *start)).collect();
-    // Clear the assignment first. A partition that stays with the same start would continue at its position.
-    if let Err(error) = consumer.assign([]).and_then(|()| consumer.assign(assigned.iter().cloned())) {
+    // Clear the assignment first. A partition that stays with the same start would continue at its
+    // position.
+    if let Err(error) = consumer.assign([]).and_then(|()| consumer.assign(assigned.iter().cloned()))
+    {
         program.note_error(&error);
         return Vec::new();
     }

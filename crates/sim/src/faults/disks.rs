@@ -28,7 +28,8 @@ pub enum Damage {
     LostSegment,
     /// The end of one segment is cut off.
     ShortSegment,
-    /// One byte in the last segment of a log changes. Only the recovery after a crash checks the bytes.
+    /// One byte in the last segment of a log changes. Only the recovery after a crash checks the
+    /// bytes.
     ChangedByte,
     /// An index, a snapshot or a checkpoint is deleted.
     LostHelperFile,
@@ -36,8 +37,13 @@ pub enum Damage {
 
 impl Damage {
     /// The kinds that destroy only a part of a disk.
-    pub(crate) const PARTIAL: [Self; 5] =
-        [Self::LostLog, Self::LostSegment, Self::ShortSegment, Self::ChangedByte, Self::LostHelperFile];
+    pub(crate) const PARTIAL: [Self; 5] = [
+        Self::LostLog,
+        Self::LostSegment,
+        Self::ShortSegment,
+        Self::ChangedByte,
+        Self::LostHelperFile,
+    ];
 
     pub(super) async fn apply(self, sim: &Arc<Sim>, broker: i32, how: Stop, lasts: Duration) {
         let Some(host) = sim.host(broker) else { return };
@@ -45,7 +51,8 @@ impl Damage {
         let has_crashed = host.is_running() && how != Stop::Clean;
         stop(sim, host, how).await;
         if self != Self::ChangedByte || has_crashed {
-            sim.history().cluster.has_damaged_segments |= !matches!(self, Self::Emptied | Self::LostLog);
+            sim.history().cluster.has_damaged_segments |=
+                !matches!(self, Self::Emptied | Self::LostLog);
             let mut rng = sim.rng("damage", broker).fork();
             // Another fault may make the disk fail.
             let result = self.destroy(host, &mut rng);
@@ -66,10 +73,13 @@ impl Damage {
         let (segments, others): (Vec<_>, Vec<_>) =
             files(fs, &host.config().data_dir)?.into_iter().partition(is_segment);
         let is_helper = |path: &&PathBuf| {
-            ["index", "snapshot", "checkpoint"].iter().any(|end| path.to_string_lossy().ends_with(end))
+            ["index", "snapshot", "checkpoint"]
+                .iter()
+                .any(|end| path.to_string_lossy().ends_with(end))
         };
-        let is_last =
-            |path: &&PathBuf| segments.iter().all(|other| other.parent() != path.parent() || other <= *path);
+        let is_last = |path: &&PathBuf| {
+            segments.iter().all(|other| other.parent() != path.parent() || other <= *path)
+        };
         let candidates: Vec<&PathBuf> = match self {
             Self::LostHelperFile => others.iter().filter(is_helper).collect(),
             Self::ChangedByte => segments.iter().filter(is_last).collect(),
@@ -103,10 +113,13 @@ fn change_byte(fs: &dyn FileSystem, path: &Path, rng: &mut SimRng) -> io::Result
         RecordBatches::new(content.clone()).flatten().map(|batch| batch.bytes().len()).collect();
     let index = rng.index(sizes.len());
     let within = rng.index(*sizes.get(index).ok_or(io::ErrorKind::NotFound)?);
-    let position =
-        sizes[..index].iter().sum::<usize>() + if LEADER_EPOCH.contains(&within) { 0 } else { within };
+    let position = sizes[..index].iter().sum::<usize>()
+        + if LEADER_EPOCH.contains(&within) { 0 } else { within };
     let file = fs.open(path, OpenMode::ReadWrite)?;
-    file.write_all_at(&mut [IoSlice::new(&[content[position] ^ 1 << rng.below(8)])], position as u64)?;
+    file.write_all_at(
+        &mut [IoSlice::new(&[content[position] ^ 1 << rng.below(8)])],
+        position as u64,
+    )?;
     file.sync_all()
 }
 

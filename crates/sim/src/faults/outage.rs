@@ -1,4 +1,5 @@
-//! All brokers stop. The registry then starts again from its files, as that of an embedded cluster does.
+//! All brokers stop. The registry then starts again from its files, as that of an embedded cluster
+//! does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,14 +14,16 @@ use crate::sim::Sim;
 /// The maximum time between the stops or the starts of two brokers.
 const SPREAD: Duration = Duration::from_millis(300);
 
-/// Stops the cluster for the time `lasts`. If `is_wiped`, it returns as a new cluster without topics.
+/// Stops the cluster for the time `lasts`. If `is_wiped`, it returns as a new cluster without
+/// topics.
 pub(super) async fn apply(sim: &Arc<Sim>, how: Stop, is_wiped: bool, lasts: Duration) {
     let mut rng = sim.rng("outage", 0).fork();
     let spread = rng.pick(&[Duration::ZERO, SPREAD]);
     let mut stopping = JoinSet::new();
     for host in &sim.hosts {
         host.keep_down(true);
-        let (sim, host, delay) = (Arc::clone(sim), Arc::clone(host), rng.time(Duration::ZERO, spread));
+        let (sim, host, delay) =
+            (Arc::clone(sim), Arc::clone(host), rng.time(Duration::ZERO, spread));
         stopping.spawn(async move {
             sleep(delay).await;
             stop(&sim, &host, how).await;
@@ -48,7 +51,9 @@ fn wipe_disks(sim: &Sim) {
     note!(sim.trace, "the cluster is wiped");
     for host in &sim.hosts {
         if let Err(error) = host.erase_disk() {
-            sim.history().broken.push(format!("the disk of broker {} cannot be erased: {error}", host.id));
+            sim.history()
+                .broken
+                .push(format!("the disk of broker {} cannot be erased: {error}", host.id));
         }
     }
 }

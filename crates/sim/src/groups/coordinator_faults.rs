@@ -1,4 +1,5 @@
-//! Faults that hit the coordinator during a chosen request, or while it loads its groups. Random times would rarely hit these.
+//! Faults that hit the coordinator during a chosen request, or while it loads its groups. Random
+//! times would rarely hit these.
 
 use std::sync::Arc;
 
@@ -27,9 +28,14 @@ pub(crate) const REQUESTS: [ApiKey; 7] = [
 const STANDALONE_REQUESTS: [ApiKey; 4] =
     [ApiKey::Metadata, ApiKey::InitProducerId, ApiKey::ListOffsets, ApiKey::OffsetForLeaderEpoch];
 
-/// Half of the faults wait for an acknowledgement, which the leader passes to the share coordinator.
-const SHARE_REQUESTS: [ApiKey; 4] =
-    [ApiKey::ShareGroupHeartbeat, ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::ShareAcknowledge];
+/// Half of the faults wait for an acknowledgement, which the leader passes to the share
+/// coordinator.
+const SHARE_REQUESTS: [ApiKey; 4] = [
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareFetch,
+    ApiKey::ShareAcknowledge,
+    ApiKey::ShareAcknowledge,
+];
 
 /// Runs until `until`.
 pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
@@ -48,10 +54,12 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
                 None => (api.name(), sim.next_request(None, &[api]).await.1),
             }
         };
-        let Ok((state, broker)) = timeout_at(until.min(Instant::now() + secs(3)), moment).await else {
+        let Ok((state, broker)) = timeout_at(until.min(Instant::now() + secs(3)), moment).await
+        else {
             continue;
         };
-        // Before the request arrives, before its records are replicated, or just after the response.
+        // Before the request arrives, before its records are replicated, or just after the
+        // response.
         sleep(rng.time(ms(0), (sim.plan.latency.1 + sim.plan.disk) * 3)).await;
         let broker = if sim.plan.workload == Workload::ShareGroup {
             share_victim(sim, broker, &mut rng)
@@ -74,7 +82,8 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
     while active_faults.join_next().await.is_some() {}
 }
 
-/// Replaces one coordinator after the other until `until`, while slow disks keep each successor loading for up to two seconds.
+/// Replaces one coordinator after the other until `until`, while slow disks keep each successor
+/// loading for up to two seconds.
 pub(crate) async fn slow_down_loading(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
     let topics: &[_] = match sim.plan.workload {
         Workload::Consumers | Workload::Group => &[OFFSETS_TOPIC],
@@ -91,8 +100,11 @@ pub(crate) async fn slow_down_loading(sim: &Arc<Sim>, mut rng: SimRng, until: In
     {
         let topic = rng.pick(topics);
         let Some(broker) = first_leader(sim, topic) else { continue };
-        let fault =
-            rng.pick(&[None, Some(Fault::Leave { broker }), Some(Fault::Kill { broker, is_abrupt: true })]);
+        let fault = rng.pick(&[
+            None,
+            Some(Fault::Leave { broker }),
+            Some(Fault::Kill { broker, is_abrupt: true }),
+        ]);
         let own = Arc::clone(sim);
         active_faults.spawn(async move {
             match fault {
@@ -100,8 +112,10 @@ pub(crate) async fn slow_down_loading(sim: &Arc<Sim>, mut rng: SimRng, until: In
                 None => replicas::demote(&own, broker).await,
             }
         });
-        let election =
-            timeout_at(Instant::now() + sim.plan.session_timeout * 2, next_coordinator(sim, topic, broker));
+        let election = timeout_at(
+            Instant::now() + sim.plan.session_timeout * 2,
+            next_coordinator(sim, topic, broker),
+        );
         if let Some(successor) = election.await.ok().and_then(|id| sim.host(id)) {
             sim.visit("cluster: a coordinator has loaded slowly");
             successor.slow_disk(secs(2));
@@ -128,7 +142,8 @@ fn share_victim(sim: &Sim, asked: i32, rng: &mut SimRng) -> i32 {
 }
 
 fn first_leader(sim: &Sim, topic: &str) -> Option<i32> {
-    Some(sim.registry.cluster_state().topics.get(topic)?.partition(0)?.leader).filter(|leader| *leader >= 0)
+    Some(sim.registry.cluster_state().topics.get(topic)?.partition(0)?.leader)
+        .filter(|leader| *leader >= 0)
 }
 
 /// Returns one of the ways in which a broker stops working for its clients.

@@ -13,12 +13,14 @@ use super::excuse::Excuse;
 /// The key of a commit marker: version 0, type 1.
 const COMMIT_KEY: &[u8] = &[0, 0, 0, 1];
 
-/// The committed batches of all topics. A batch is added when the high watermark of a leader passes it.
+/// The committed batches of all topics. A batch is added when the high watermark of a leader passes
+/// it.
 #[derive(Debug, Clone, Default)]
 pub struct Archive {
     /// By topic id and partition.
     pub logs: BTreeMap<(Uuid, i32), ArchivedLog>,
-    /// The id of each topic, by its name. If a destructive world has recreated a topic, it is that of the first one.
+    /// The id of each topic, by its name. If a destructive world has recreated a topic, it is that
+    /// of the first one.
     pub topic_ids: BTreeMap<String, Uuid>,
 }
 
@@ -41,7 +43,10 @@ impl Archive {
     }
 
     /// The logs of a topic, with their topic ids and partitions.
-    pub fn logs_of<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = ((Uuid, i32), &'a ArchivedLog)> {
+    pub fn logs_of<'a>(
+        &'a self,
+        topic: &'a str,
+    ) -> impl Iterator<Item = ((Uuid, i32), &'a ArchivedLog)> {
         self.logs.iter().filter(move |(_, log)| log.topic == topic).map(|(key, log)| (*key, log))
     }
 
@@ -130,7 +135,8 @@ pub struct ArchivedLog {
     pub thin_commits: Vec<UnderReplicatedCommit>,
     /// What compaction may remove. `None` if the topic is not compacted.
     pub compactable: Option<Compactable>,
-    /// Whether a follower may have fetched later than delete.retention.ms. As in Kafka, it may then lack tombstones and markers.
+    /// Whether a follower may have fetched later than delete.retention.ms. As in Kafka, it may then
+    /// lack tombstones and markers.
     pub may_miss_tombstones: bool,
 }
 
@@ -165,16 +171,23 @@ impl ArchivedLog {
         self.batches.iter().chain(self.losses.iter().flat_map(|loss| &loss.batches))
     }
 
-    /// Removes and returns the batches from the first one that a new leader lacks. `stored` is its log at these `offsets`.
+    /// Removes and returns the batches from the first one that a new leader lacks. `stored` is its
+    /// log at these `offsets`.
     ///
-    /// A gap in a compacted log does not count here. `checkers::replicas` decides whether compaction was allowed to leave it.
-    pub fn take_missing(&mut self, stored: &[RecordBatch], offsets: Range<i64>) -> Vec<RecordBatch> {
+    /// A gap in a compacted log does not count here. `checkers::replicas` decides whether
+    /// compaction was allowed to leave it.
+    pub fn take_missing(
+        &mut self,
+        stored: &[RecordBatch],
+        offsets: Range<i64>,
+    ) -> Vec<RecordBatch> {
         let is_missing = |batch: &RecordBatch| {
             let last_offset = batch.header().last_offset();
             match batch_at(stored, last_offset) {
                 Some(found) => !is_same(found, batch),
                 None => {
-                    last_offset >= offsets.end || (last_offset >= offsets.start && self.compactable.is_none())
+                    last_offset >= offsets.end
+                        || (last_offset >= offsets.start && self.compactable.is_none())
                 }
             }
         };
@@ -204,7 +217,10 @@ impl Compactable {
                 self.removable_at.entry(record.offset).or_insert(at);
                 for ended in self.open.remove(&producer_id).unwrap_or_default() {
                     let is_committed = record.key.as_deref() == Some(COMMIT_KEY);
-                    self.add_record(Record { key: ended.key.filter(|_| is_committed), ..ended }, at);
+                    self.add_record(
+                        Record { key: ended.key.filter(|_| is_committed), ..ended },
+                        at,
+                    );
                 }
             } else if batch.header().attributes.is_transactional() {
                 self.open.entry(producer_id).or_default().push(record);
@@ -237,7 +253,12 @@ pub fn records_of(batch: &RecordBatch) -> impl Iterator<Item = Record> + use<> {
 pub fn is_same(one: &RecordBatch, other: &RecordBatch) -> bool {
     let identity = |batch: &RecordBatch| {
         let header = batch.header();
-        (header.base_offset, header.last_offset_delta, header.partition_leader_epoch, header.producer_id)
+        (
+            header.base_offset,
+            header.last_offset_delta,
+            header.partition_leader_epoch,
+            header.producer_id,
+        )
     };
     identity(one) == identity(other)
 }

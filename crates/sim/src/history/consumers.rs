@@ -86,14 +86,16 @@ pub enum Step {
     Failed(Failure),
     /// A commit has returned this error.
     CommitFailed(Failure),
-    /// A commit has returned `Ok`. It was called before the event `called`, and must cover the records before `offset`.
+    /// A commit has returned `Ok`. It was called before the event `called`, and must cover the
+    /// records before `offset`.
     Confirmed {
         /// The first event after the call.
         called: EventId,
         /// The offset after the last handled record.
         offset: i64,
     },
-    /// A close with enough time in a healthy cluster has returned. It must have committed the partition, or left the group.
+    /// A close with enough time in a healthy cluster has returned. It must have committed the
+    /// partition, or left the group.
     Closed {
         /// The first event after the call.
         called: EventId,
@@ -124,7 +126,8 @@ pub enum Step {
     Alive(EventId),
     /// A request leaves the group.
     Leaves,
-    /// A step of a processor. For it, [`Handled`](Self::Handled) means that the record and all earlier ones are finished.
+    /// A step of a processor. For it, [`Handled`](Self::Handled) means that the record and all
+    /// earlier ones are finished.
     Work(WorkStep),
 }
 
@@ -209,7 +212,11 @@ impl ConsumerState {
     /// auto.offset.reset.
     #[must_use]
     pub fn offset_reset(&self) -> &str {
-        self.setting("auto.offset.reset").unwrap_or(if self.is_member() { "latest" } else { "none" })
+        self.setting("auto.offset.reset").unwrap_or(if self.is_member() {
+            "latest"
+        } else {
+            "none"
+        })
     }
 }
 
@@ -236,7 +243,13 @@ pub struct ConsumerHistory {
 
 impl ConsumerHistory {
     /// Adds an event.
-    pub fn push(&mut self, at: Duration, consumer: ConsumerId, partition: Partition, step: Step) -> EventId {
+    pub fn push(
+        &mut self,
+        at: Duration,
+        consumer: ConsumerId,
+        partition: Partition,
+        step: Step,
+    ) -> EventId {
         self.events.push(ConsumerEvent { at, consumer, partition, step });
         self.events.len() - 1
     }

@@ -98,7 +98,8 @@ pub enum WorkStep {
     Ended(usize, CallEnd),
     /// The producer has got the acknowledgement of a dead letter.
     Acknowledged,
-    /// The processor regards the dead letter as written. The number is the record's [`content_hash`](super::content_hash).
+    /// The processor regards the dead letter as written. The number is the record's
+    /// [`content_hash`](super::content_hash).
     Written(usize, u64),
     /// A write of the dead letter has failed.
     NotWritten(usize),

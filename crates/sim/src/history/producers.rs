@@ -1,4 +1,5 @@
-//! The records that producers have sent, their results, and what the settings of each producer promise.
+//! The records that producers have sent, their results, and what the settings of each producer
+//! promise.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -17,7 +18,8 @@ pub struct Sent {
     pub content: Content,
     /// `None` if the call has failed or was dropped.
     pub queued: Option<Queued>,
-    /// The result and its time. `None` if the program has dropped the call or the delivery, or has crashed.
+    /// The result and its time. `None` if the program has dropped the call or the delivery, or has
+    /// crashed.
     pub outcome: Option<(Duration, Outcome)>,
     /// How often the program's partitioner was asked for it.
     pub partitioner_calls: u32,
@@ -57,7 +59,8 @@ pub struct ProduceAttempt {
     pub producer_id: i64,
     /// The batch's epoch and its first sequence number.
     pub sequence: (i16, i32),
-    /// When the client read the response, and its code. Without a response, the request can take effect at any later time.
+    /// When the client read the response, and its code. Without a response, the request can take
+    /// effect at any later time.
     pub response: Option<(Duration, ErrorCode)>,
 }
 
@@ -66,7 +69,8 @@ pub struct ProduceAttempt {
 pub struct Queued {
     /// The time since the start of the run.
     pub at: Duration,
-    /// How many producers the machine had built before this one. In a transaction, it is the index of the program's instance.
+    /// How many producers the machine had built before this one. In a transaction, it is the index
+    /// of the program's instance.
     pub client: u32,
     /// How many records the machine had queued before this one.
     pub order: u64,
@@ -136,18 +140,21 @@ pub struct ProducerPromises {
     pub batch_size: usize,
     /// `max.request.size`.
     pub max_request_size: usize,
-    /// The size to which a request with several records may grow. It is `max.request.size` if that is set.
+    /// The size to which a request with several records may grow. It is `max.request.size` if that
+    /// is set.
     pub max_grown_request_size: usize,
     /// `buffer.memory`.
     pub buffer_memory: usize,
     /// `delivery.timeout.ms`.
     pub delivery_timeout: Duration,
-    /// `delivery.timeout.ms` without the waits that the settings cause in a healthy cluster, such as `linger.ms`.
+    /// `delivery.timeout.ms` without the waits that the settings cause in a healthy cluster, such
+    /// as `linger.ms`.
     pub time_to_deliver: Duration,
-    /// How long the client may need to notice that the cluster works again. `None` if its settings promise no progress.
+    /// How long the client may need to notice that the cluster works again. `None` if its settings
+    /// promise no progress.
     pub recovery_time: Option<Duration>,
-    /// How long it may need to find a new leader after a host has died (behaviour unhealthy_36). `None` if its settings make it wait for a
-    /// timeout.
+    /// How long it may need to find a new leader after a host has died (behaviour unhealthy_36).
+    /// `None` if its settings make it wait for a timeout.
     pub failover_time: Option<Duration>,
 }
 
@@ -199,7 +206,8 @@ pub struct ProducerHistory {
     pub queued: u64,
     /// The periods in which its process was stopped.
     pub freezes: Vec<RangeInclusive<Duration>>,
-    /// The time from which each of its producers may give up its records, because the program has closed it.
+    /// The time from which each of its producers may give up its records, because the program has
+    /// closed it.
     pub close_deadlines: BTreeMap<u32, Duration>,
     /// When a proxy or a broker has closed a connection because a request was too large.
     pub oversized_requests: Vec<Duration>,

@@ -14,16 +14,19 @@ pub struct ProgramError {
     pub at: Duration,
     /// The error.
     pub error: Error,
-    /// Whether its text names a limit that the seed has drawn for this program, such as max.block.ms.
+    /// Whether its text names a limit that the seed has drawn for this program, such as
+    /// max.block.ms.
     pub names_own_limit: bool,
 }
 
-/// An InitProducerId request without an epoch. It fences all earlier producers with its transactional.id.
+/// An InitProducerId request without an epoch. It fences all earlier producers with its
+/// transactional.id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FirstInit {
     /// When it was sent.
     pub at: Duration,
-    /// Whether the client has received a response. Without one, the request can take effect at any later time.
+    /// Whether the client has received a response. Without one, the request can take effect at any
+    /// later time.
     pub has_response: bool,
 }
 
@@ -32,7 +35,8 @@ pub struct FirstInit {
 pub struct Instance {
     /// The client.id of its clients.
     pub name: String,
-    /// Its machine. The instances of a machine have the same transactional.id and group.instance.id.
+    /// Its machine. The instances of a machine have the same transactional.id and
+    /// group.instance.id.
     pub machine: u32,
     /// When it started.
     pub started_at: Duration,
@@ -54,15 +58,18 @@ pub struct Instance {
     pub raised_from: Vec<(i64, i16)>,
     /// Whether one of its settings may keep it from all progress.
     pub is_extreme: bool,
-    /// Whether it has set milena.missing.topic.timeout.ms, so that a broker without current metadata can make it give up a topic.
+    /// Whether it has set milena.missing.topic.timeout.ms, so that a broker without current
+    /// metadata can make it give up a topic.
     pub gives_up_missing_topics: bool,
-    /// When it has done something that makes a call fail, such as sending a record that is too large.
+    /// When it has done something that makes a call fail, such as sending a record that is too
+    /// large.
     pub mistakes: Vec<Duration>,
     /// Its errors, in order.
     pub errors: Vec<ProgramError>,
 }
 
-/// Identifies a record in a log. The content is a part of it, so that an altered record or one of another topic does not match.
+/// Identifies a record in a log. The content is a part of it, so that an altered record or one of
+/// another topic does not match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InputId {
     /// The partition.

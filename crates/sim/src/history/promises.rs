@@ -1,8 +1,8 @@
-//! Determines which guarantees hold in a run, given its settings and faults. A checker asks here before it reports that something is
-//! missing.
+//! Determines which guarantees hold in a run, given its settings and faults. A checker asks here
+//! before it reports that something is missing.
 //!
-//! The methods for removals report what has really happened. `checkers::durability` decides whether the settings and faults
-//! allowed it.
+//! The methods for removals report what has really happened. `checkers::durability` decides whether
+//! the settings and faults allowed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,9 @@ use milena_protocol::records::RecordBatch;
 use milena_protocol::{Decoder, RecordKey, Uuid};
 use milena_storage::LogConfig;
 
-use super::{Excuse, ForgottenProducer, History, OFFSETS_TOPIC, ProduceAttempt, Sent, TOPIC, records_of};
+use super::{
+    Excuse, ForgottenProducer, History, OFFSETS_TOPIC, ProduceAttempt, Sent, TOPIC, records_of,
+};
 
 /// A replica's batches at the end of the run.
 #[derive(Debug, Clone)]
@@ -27,7 +29,8 @@ pub struct StoredLog {
     pub batches: Vec<RecordBatch>,
 }
 
-/// The settings of the cluster, and the faults that void some of its guarantees. Times count from the start of the run.
+/// The settings of the cluster, and the faults that void some of its guarantees. Times count from
+/// the start of the run.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterHistory {
     /// By topic name: all settings that it has had, with the defaults.
@@ -71,11 +74,13 @@ impl History {
         later.any(|leader| leader.topic_id == self.archive.topic_id(topic))
     }
 
-    /// Whether the broker has led a partition of the topic, and another broker has led it in a later epoch.
+    /// Whether the broker has led a partition of the topic, and another broker has led it in a
+    /// later epoch.
     #[must_use]
     pub fn was_replaced_as_leader(&self, topic: &str, broker: i32) -> bool {
         self.archive.logs_of(topic).any(|(partition, _)| {
-            let mut leaders = self.leaders.iter().filter(|of| (of.topic_id, of.partition) == partition);
+            let mut leaders =
+                self.leaders.iter().filter(|of| (of.topic_id, of.partition) == partition);
             let newest = leaders.clone().max_by_key(|leader| leader.leader_epoch);
             leaders.any(|leader| leader.broker == broker)
                 && newest.is_some_and(|newest| newest.broker != broker)
@@ -87,17 +92,32 @@ impl History {
     pub fn log_start_offset(&self, topic_id: Uuid, partition: i32, at: Duration) -> i64 {
         let removals =
             self.archive.logs.get(&(topic_id, partition)).into_iter().flat_map(|log| &log.removals);
-        removals.filter(|removal| removal.at <= at).map(|removal| removal.start_offset).max().unwrap_or(0)
+        removals
+            .filter(|removal| removal.at <= at)
+            .map(|removal| removal.start_offset)
+            .max()
+            .unwrap_or(0)
     }
 
-    /// Whether retention, DeleteRecords or compaction may have removed the record from a replica by this time.
+    /// Whether retention, DeleteRecords or compaction may have removed the record from a replica by
+    /// this time.
     #[must_use]
-    pub fn may_be_removed(&self, topic_id: Uuid, partition: i32, offset: i64, at: Duration) -> bool {
-        self.archive.logs.get(&(topic_id, partition)).is_some_and(|log| log.may_be_compacted(offset, at))
+    pub fn may_be_removed(
+        &self,
+        topic_id: Uuid,
+        partition: i32,
+        offset: i64,
+        at: Duration,
+    ) -> bool {
+        self.archive
+            .logs
+            .get(&(topic_id, partition))
+            .is_some_and(|log| log.may_be_compacted(offset, at))
             || offset < self.log_start_offset(topic_id, partition, at)
     }
 
-    /// The records of one type that a coordinator has committed to its log in this period. A tombstone has no value.
+    /// The records of one type that a coordinator has committed to its log in this period. A
+    /// tombstone has no value.
     pub fn coordinator_records<K: RecordKey>(
         &self,
         topic: &'static str,
@@ -117,7 +137,8 @@ impl History {
         })
     }
 
-    /// The excuse for a committed offset that the coordinator has deleted because of its age, in this period.
+    /// The excuse for a committed offset that the coordinator has deleted because of its age, in
+    /// this period.
     #[must_use]
     pub fn expired_offset(
         &self,
@@ -127,35 +148,49 @@ impl History {
     ) -> Option<Excuse> {
         let mut records = self.coordinator_records::<OffsetCommitKey>(OFFSETS_TOPIC, from, until);
         let has_expired = self.cluster.may_pass(self.cluster.offsets_retention)
-            && records
-                .any(|(key, value)| value.is_none() && (&*key.topic, key.partition) == (topic, partition));
+            && records.any(|(key, value)| {
+                value.is_none() && (&*key.topic, key.partition) == (topic, partition)
+            });
         has_expired.then_some(Excuse::OffsetExpired)
     }
 
-    /// Whether the coordinator has deleted a group in this period. It also does that to convert the group to the other protocol.
+    /// Whether the coordinator has deleted a group in this period. It also does that to convert the
+    /// group to the other protocol.
     #[must_use]
     pub fn has_deleted_group(&self, from: Duration, until: Duration) -> bool {
         let classic = self.coordinator_records::<GroupMetadataKey>(OFFSETS_TOPIC, from, until);
-        let modern = self.coordinator_records::<ConsumerGroupMetadataKey>(OFFSETS_TOPIC, from, until);
-        classic.map(|(_, value)| value).chain(modern.map(|(_, value)| value)).any(|value| value.is_none())
+        let modern =
+            self.coordinator_records::<ConsumerGroupMetadataKey>(OFFSETS_TOPIC, from, until);
+        classic
+            .map(|(_, value)| value)
+            .chain(modern.map(|(_, value)| value))
+            .any(|value| value.is_none())
     }
 
     /// When leaders have forgotten the record's producer while the record was on its way.
     ///
-    /// Such a leader accepts any sequence number. It writes a retry a second time, or a later batch before the retry of an earlier one. A
-    /// record that was sent once and got its response can suffer neither.
+    /// Such a leader accepts any sequence number. It writes a retry a second time, or a later batch
+    /// before the retry of an earlier one. A record that was sent once and got its response can
+    /// suffer neither.
     #[must_use]
     pub fn forgotten_during(&self, sent: &Sent) -> Vec<ForgottenProducer> {
         let (first, last_response) = match sent.attempts.as_slice() {
             [] | [ProduceAttempt { response: Some(_), .. }] => return Vec::new(),
-            all @ [first, ..] => {
-                (first, all.iter().map(|attempt| attempt.response.map_or(Duration::MAX, |(at, _)| at)).max())
-            }
+            all @ [first, ..] => (
+                first,
+                all.iter()
+                    .map(|attempt| attempt.response.map_or(Duration::MAX, |(at, _)| at))
+                    .max(),
+            ),
         };
         let mut found = Vec::new();
         for ((_, partition), log) in self.archive.logs_of(TOPIC) {
-            for forgotten in log.forgotten_producers.iter().filter(|_| partition == first.partition) {
-                let is_own = sent.attempts.iter().any(|attempt| attempt.producer_id == forgotten.producer_id);
+            for forgotten in log.forgotten_producers.iter().filter(|_| partition == first.partition)
+            {
+                let is_own = sent
+                    .attempts
+                    .iter()
+                    .any(|attempt| attempt.producer_id == forgotten.producer_id);
                 if is_own && first.at <= forgotten.at && Some(forgotten.at) <= last_response {
                     found.push(*forgotten);
                 }
@@ -164,7 +199,8 @@ impl History {
         found
     }
 
-    /// All values that a setting of the topic has had, including those inherited from the broker's default.
+    /// All values that a setting of the topic has had, including those inherited from the broker's
+    /// default.
     #[must_use]
     pub fn topic_setting(&self, name: &str) -> Vec<String> {
         self.cluster.configs_of(TOPIC).filter_map(|config| config.get(name)).collect()

@@ -14,8 +14,8 @@ pub struct QueuedRecord {
     pub delivery_count: i16,
     /// When the last response with it arrived.
     pub delivered_at: Duration,
-    /// When the last fetch was sent that has locked it at the current leader. As in Kafka, a deposed leader delivers from its old state
-    /// until its next write is fenced.
+    /// When the last fetch was sent that has locked it at the current leader. As in Kafka, a
+    /// deposed leader delivers from its old state until its next write is fenced.
     pub fetched_at: Option<Duration>,
     /// Whether a poll has returned it.
     pub is_returned: bool,
@@ -60,9 +60,11 @@ pub struct ShareHistory {
     pub records: BTreeMap<InputId, QueuedRecord>,
     /// All fetches, in order.
     pub fetches: Vec<SentShareFetch>,
-    /// The record that each machine last got at an offset, by machine, topic id, partition and offset.
+    /// The record that each machine last got at an offset, by machine, topic id, partition and
+    /// offset.
     pub locked: BTreeMap<(u32, Uuid, i32, i64), InputId>,
-    /// The partitions that were added to a topic after the group had received one of its records, with their topic ids.
+    /// The partitions that were added to a topic after the group had received one of its records,
+    /// with their topic ids.
     pub added_partitions: BTreeSet<(Uuid, i32)>,
     /// The acknowledgements that a client has sent although its program never asked for them.
     pub unfounded: Vec<String>,

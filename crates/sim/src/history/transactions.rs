@@ -36,8 +36,8 @@ pub enum SendOutcome {
     Failed,
 }
 
-/// A record that a program has sent in a transaction. Its value starts with a [`RecordId`], whose number is its index in
-/// [`TransactionHistory::records`].
+/// A record that a program has sent in a transaction. Its value starts with a [`RecordId`], whose
+/// number is its index in [`TransactionHistory::records`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutputRecord {
     /// The index of its transaction in [`TransactionHistory::attempts`].
@@ -103,19 +103,24 @@ pub struct TransactionRules {
 /// The transactions of a run.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionHistory {
-    /// The errors with which a coordinator has answered after it had lost its role, each with the client's machine and the time.
+    /// The errors with which a coordinator has answered after it had lost its role, each with the
+    /// client's machine and the time.
     pub former_coordinator_refusals: Vec<(u32, Duration, milena::ErrorCode)>,
-    /// The EndTxn requests that commit, each with the client's machine, the time, and the producer's id and epoch.
+    /// The EndTxn requests that commit, each with the client's machine, the time, and the
+    /// producer's id and epoch.
     pub commit_requests: Vec<(u32, Duration, (i64, i16))>,
-    /// The attempts to reach a broker that have failed before a request was written, each with the client's machine and the time. They are
-    /// lookups of a name or of a coordinator, and attempts to connect.
+    /// The attempts to reach a broker that have failed before a request was written, each with the
+    /// client's machine and the time. They are lookups of a name or of a coordinator, and attempts
+    /// to connect.
     pub failed_approaches: Vec<(u32, Duration)>,
-    /// The requests above socket.request.max.bytes that had only one batch of at most the default batch.size, each with the client's machine
-    /// and the time. No producer can make such a request smaller.
+    /// The requests above socket.request.max.bytes that had only one batch of at most the default
+    /// batch.size, each with the client's machine and the time. No producer can make such a request
+    /// smaller.
     pub oversized_batches: Vec<(u32, Duration)>,
     /// What the settings allow.
     pub rules: TransactionRules,
-    /// No `TransactSession` runs until this time. This simulates a deployment that stops all instances.
+    /// No `TransactSession` runs until this time. This simulates a deployment that stops all
+    /// instances.
     pub stopped_until: Duration,
     /// The machines of the writers.
     pub writers: Vec<u32>,
@@ -125,7 +130,8 @@ pub struct TransactionHistory {
     pub records: Vec<OutputRecord>,
     /// The lowest offset that a `TransactSession` has returned, by topic and partition.
     pub first_returned: BTreeMap<(String, i32), i64>,
-    /// The producer id and epoch of the last transaction that each writer has decided to commit in two phases.
+    /// The producer id and epoch of the last transaction that each writer has decided to commit in
+    /// two phases.
     pub decided: BTreeMap<String, (i64, i16)>,
     /// What the consumers with read_committed have read.
     pub passes: Vec<ReadPass>,

@@ -1,7 +1,8 @@
 //! [`Network`]: a simulated network with delays, broken connections and lost packets.
 //!
-//! It behaves like TCP: bytes arrive once and in order, or the connection ends. A blocked link delays the bytes until it is healed. A dead
-//! host sends nothing. A host that comes back resets connections that it does not know.
+//! It behaves like TCP: bytes arrive once and in order, or the connection ends. A blocked link
+//! delays the bytes until it is healed. A dead host sends nothing. A host that comes back resets
+//! connections that it does not know.
 
 mod state;
 mod stream;
@@ -80,7 +81,12 @@ impl Network {
     ///
     /// # Errors
     /// The host refuses the connection.
-    pub async fn connect(&self, from: MachineId, to: MachineId, port: u16) -> io::Result<SimStream> {
+    pub async fn connect(
+        &self,
+        from: MachineId,
+        to: MachineId,
+        port: u16,
+    ) -> io::Result<SimStream> {
         loop {
             let changed = self.0.changed.notified();
             let round_trip = self.state().round_trip(from, to);
@@ -101,7 +107,8 @@ impl Network {
             };
             let id = state.connect(from, to);
             drop(state);
-            let accepted = Accepted { stream: SimStream::new(self.clone(), id, 1), peer: from, port };
+            let accepted =
+                Accepted { stream: SimStream::new(self.clone(), id, 1), peer: from, port };
             if listener.send(accepted).is_err() {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
@@ -115,8 +122,8 @@ impl Network {
         self.0.changed.notify_waiters();
     }
 
-    /// Ends the process on a machine. The system closes its connections: immediately if `is_abrupt`, otherwise after sending the written
-    /// bytes.
+    /// Ends the process on a machine. The system closes its connections: immediately if
+    /// `is_abrupt`, otherwise after sending the written bytes.
     pub fn process_ends(&self, machine: MachineId, is_abrupt: bool) {
         self.state().process_ends(machine, is_abrupt);
     }

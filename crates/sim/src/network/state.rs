@@ -108,7 +108,9 @@ impl State {
     }
 
     pub(super) fn is_open(&self, from: MachineId, to: MachineId) -> bool {
-        !self.blocked.contains_key(&(from, to)) && !self.dead.contains(&from) && !self.dead.contains(&to)
+        !self.blocked.contains_key(&(from, to))
+            && !self.dead.contains(&from)
+            && !self.dead.contains(&to)
     }
 
     fn latency(&mut self, from: MachineId, to: MachineId) -> Duration {
@@ -304,7 +306,8 @@ impl State {
     pub(super) fn host_returns(&mut self, machine: MachineId) {
         self.dead.remove(&machine);
         for (id, side) in self.of(machine) {
-            let Some(connection) = self.connections.get(&id).filter(|found| found.forgotten[side]) else {
+            let Some(connection) = self.connections.get(&id).filter(|found| found.forgotten[side])
+            else {
                 continue;
             };
             // An end with unacknowledged bytes sends them again, and gets a reset.

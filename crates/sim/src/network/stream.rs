@@ -65,7 +65,9 @@ impl SimStream {
         let frames = FrameReader::new(MAX_FRAME);
         loop {
             let next = frames.next_frame(&mut self.received);
-            if let Some(frame) = next.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))? {
+            if let Some(frame) =
+                next.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?
+            {
                 return Ok(Some(frame));
             }
             match std::future::poll_fn(|context| self.poll_bytes(context, usize::MAX)).await? {
@@ -75,7 +77,11 @@ impl SimStream {
         }
     }
 
-    fn poll_bytes(&mut self, context: &mut Context<'_>, limit: usize) -> Poll<io::Result<Option<Bytes>>> {
+    fn poll_bytes(
+        &mut self,
+        context: &mut Context<'_>,
+        limit: usize,
+    ) -> Poll<io::Result<Option<Bytes>>> {
         loop {
             let found = self.end.network.state().read(self.end.id, self.end.side, limit, context);
             let timer = &mut self.timer;

@@ -1,7 +1,8 @@
-//! What an operator does to the running cluster: `topics` are created and deleted, `replicas` move, `settings` change, and `offsets`
-//! are read.
+//! What an operator does to the running cluster: `topics` are created and deleted, `replicas` move,
+//! `settings` change, and `offsets` are read.
 //!
-//! The operator calls the brokers directly, so that the faults of the network do not stop it. A call fails if its broker is not healthy.
+//! The operator calls the brokers directly, so that the faults of the network do not stop it. A
+//! call fails if its broker is not healthy.
 
 pub(crate) mod offsets;
 pub(crate) mod replicas;
@@ -23,8 +24,13 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause before each call, so that no loop of calls spins.
 const CALL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Runs a call as a task of a broker. `None` if the broker is not running, or does not respond in time.
-async fn ask<F>(sim: &Sim, broker: i32, call: impl FnOnce(&SimulatedBroker) -> F) -> Option<F::Output>
+/// Runs a call as a task of a broker. `None` if the broker is not running, or does not respond in
+/// time.
+async fn ask<F>(
+    sim: &Sim,
+    broker: i32,
+    call: impl FnOnce(&SimulatedBroker) -> F,
+) -> Option<F::Output>
 where
     F: Future<Output: Send> + Send + 'static,
 {
@@ -43,7 +49,12 @@ where
 }
 
 /// Sends a request to a broker's API.
-async fn send<R: Request>(sim: &Sim, broker: i32, version: i16, request: &R) -> Option<R::Response> {
+async fn send<R: Request>(
+    sim: &Sim,
+    broker: i32,
+    version: i16,
+    request: &R,
+) -> Option<R::Response> {
     let frame = encode_request(request, version, 0, Some("operator")).ok()?.to_bytes().slice(4..);
     let call = |broker: &SimulatedBroker| {
         let entry = broker.handler();

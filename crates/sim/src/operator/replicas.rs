@@ -19,7 +19,9 @@ type Move = (String, i32, Option<Vec<i32>>);
 fn moves(sim: &Sim, mut target: impl FnMut(&[i32]) -> Vec<i32>) -> Vec<Move> {
     let mut moves = Vec::new();
     for (name, topic) in &sim.registry.cluster_state().topics {
-        for (number, partition) in (0..).zip(&topic.partitions).filter(|(_, one)| !one.is_reassigning()) {
+        for (number, partition) in
+            (0..).zip(&topic.partitions).filter(|(_, one)| !one.is_reassigning())
+        {
             let replicas = target(&partition.replicas);
             if replicas != partition.replicas {
                 moves.push((name.clone(), number, Some(replicas)));
@@ -35,7 +37,8 @@ async fn reassign(sim: &Sim, moves: Vec<Move>) {
 }
 
 async fn elect_preferred_leaders(sim: &Sim) {
-    let request = ElectLeadersRequest { topic_partitions: None, timeout_ms: 1_000, ..Default::default() };
+    let request =
+        ElectLeadersRequest { topic_partitions: None, timeout_ms: 1_000, ..Default::default() };
     send(sim, controller(sim), 2, &request).await;
 }
 
@@ -50,7 +53,8 @@ pub(crate) async fn demote(sim: &Sim, broker: i32) {
     elect_preferred_leaders(sim).await;
 }
 
-/// Gives some partitions another preferred leader, or moves one of their replicas to another broker.
+/// Gives some partitions another preferred leader, or moves one of their replicas to another
+/// broker.
 pub(crate) async fn shuffle(sim: &Sim, rng: &mut SimRng) {
     let alive = live_brokers(sim);
     let change = |replicas: &[i32]| {
@@ -68,7 +72,8 @@ pub(crate) async fn shuffle(sim: &Sim, rng: &mut SimRng) {
     elect_preferred_leaders(sim).await;
 }
 
-/// Starts a new broker for each existing one, moves all replicas to the new ones, and stops and unregisters the old ones.
+/// Starts a new broker for each existing one, moves all replicas to the new ones, and stops and
+/// unregisters the old ones.
 ///
 /// Gives up at `until`. A later call goes on. Returns whether the old brokers are gone.
 pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
@@ -76,7 +81,11 @@ pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
     let old_hosts = || sim.hosts.iter().filter(|host| is_old(&host.id));
     let is_needed = |id: i32| {
         let state = sim.registry.cluster_state();
-        state.topics.values().flat_map(|topic| &topic.partitions).any(|one| one.replicas.contains(&id))
+        state
+            .topics
+            .values()
+            .flat_map(|topic| &topic.partitions)
+            .any(|one| one.replicas.contains(&id))
     };
     let target = |replicas: &[i32]| {
         let mut target: Vec<i32> = replicas.iter().copied().filter(|id| !is_old(id)).collect();
@@ -102,7 +111,8 @@ pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
             stop(sim, host, Stop::Clean).await;
         }
 
-        // As in Kafka, a broker that is down can get replicas of new topics until an operator unregisters it.
+        // As in Kafka, a broker that is down can get replicas of new topics until an operator
+        // unregisters it.
         let is_retired = |id| sim.host(id).is_some_and(|host| !host.is_in_use()) && !is_needed(id);
         let is_registered = |id| sim.registry.cluster_state().is_registered(id);
         for &broker_id in &sim.plan.brokers {
@@ -112,7 +122,12 @@ pub(crate) async fn replace_all(sim: &Arc<Sim>, until: Instant) -> bool {
         }
 
         let has_session = |id| sim.registry.watch().borrow().brokers.contains_key(&id);
-        if sim.plan.brokers.iter().all(|&id| is_retired(id) && !is_registered(id) && !has_session(id)) {
+        if sim
+            .plan
+            .brokers
+            .iter()
+            .all(|&id| is_retired(id) && !is_registered(id) && !has_session(id))
+        {
             sim.visit("cluster: all brokers were replaced");
             return true;
         }

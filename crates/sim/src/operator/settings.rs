@@ -2,7 +2,9 @@
 
 use milena_broker::simulation::setting_names;
 use milena_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::{AlterClientQuotasRequest, IncrementalAlterConfigsRequest};
 
 use super::{controller, send};
@@ -29,7 +31,8 @@ pub(crate) const QUOTAS: &[Setting] = &[
 /// The only quota that applies to an IP address. All others apply to a client id.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
-/// Sets `values`, and returns the other `names` to their defaults. Returns whether that has succeeded.
+/// Sets `values`, and returns the other `names` to their defaults. Returns whether that has
+/// succeeded.
 async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &DrawnSettings) -> bool {
     let change = |name: &str| AlterableConfig {
         name: name.to_owned(),
@@ -42,13 +45,15 @@ async fn alter(sim: &Sim, resource: Resource, names: Vec<&str>, values: &DrawnSe
         configs: names.into_iter().map(change).collect(),
     }];
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-    let response = send(sim, controller(sim), 1, &request).await.and_then(|mut all| all.responses.pop());
+    let response =
+        send(sim, controller(sim), 1, &request).await.and_then(|mut all| all.responses.pop());
     note!(sim.trace, "the settings of {resource:?} become {values:?}: {response:?}");
     sim.note_log_configs();
     response.is_some_and(|response| response.error_code.is_ok())
 }
 
-/// Replaces the settings of the topic, or the defaults of all topics, by those that are drawn for `owner`.
+/// Replaces the settings of the topic, or the defaults of all topics, by those that are drawn for
+/// `owner`.
 pub(crate) async fn change_log_settings(sim: &Sim, owner: &str, is_default: bool) {
     let mut drawn = sim.plan.cluster.draw_log_settings(&sim.plan.choices, owner);
     let (names, broker_names) = setting_names().1.into_iter().unzip();
@@ -69,7 +74,8 @@ pub(crate) async fn set_on_brokers(sim: &Sim, table: &[Setting], values: &DrawnS
 
 /// Applies the brokers' replication throttles to all replicas of the topic.
 pub(crate) async fn throttle_replicas(sim: &Sim) {
-    let names = ["follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
+    let names =
+        ["follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
     let mut all = DrawnSettings::default();
     names.into_iter().for_each(|name| all.set(name, "*"));
     alter(sim, OF_TOPIC, names.to_vec(), &all).await;
@@ -78,7 +84,10 @@ pub(crate) async fn throttle_replicas(sim: &Sim) {
 /// Replaces the [`QUOTAS`] of all clients. Returns whether that has succeeded.
 pub(crate) async fn set_quotas(sim: &Sim, values: &DrawnSettings) -> bool {
     let entry = |entity_type: &str, is_for_address: bool| {
-        let keys = QUOTAS.iter().map(Setting::name).filter(|key| (*key == CONNECTION_RATE) == is_for_address);
+        let keys = QUOTAS
+            .iter()
+            .map(Setting::name)
+            .filter(|key| (*key == CONNECTION_RATE) == is_for_address);
         let operation = |key: &str| OpData {
             key: key.to_owned(),
             value: values.number(key).unwrap_or(0) as f64,
@@ -89,7 +98,8 @@ pub(crate) async fn set_quotas(sim: &Sim, values: &DrawnSettings) -> bool {
     };
     let entries = vec![entry("client-id", false), entry("ip", true)];
     let response =
-        send(sim, controller(sim), 1, &AlterClientQuotasRequest { entries, ..Default::default() }).await;
+        send(sim, controller(sim), 1, &AlterClientQuotasRequest { entries, ..Default::default() })
+            .await;
     note!(sim.trace, "the quotas become {values:?}: {response:?}");
     response.is_some_and(|response| response.entries.iter().all(|entry| entry.error_code.is_ok()))
 }

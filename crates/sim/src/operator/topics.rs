@@ -1,12 +1,14 @@
 //! Creates, deletes and changes topics.
 //!
-//! A broker that is dead, paused or disconnected during a deletion comes back with replicas of the deleted topic, and may serve them until
-//! it notices.
+//! A broker that is dead, paused or disconnected during a deletion comes back with replicas of the
+//! deleted topic, and may serve them until it notices.
 
 use milena_broker::simulation::CreateTopic;
 use milena_protocol::Uuid;
 use milena_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use milena_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use milena_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
 use milena_protocol::messages::{CreatePartitionsRequest, DeleteRecordsRequest};
 use tokio::time::{Instant, sleep};
 
@@ -37,12 +39,18 @@ pub(crate) async fn create(
             num_partitions: partitions,
             replication_factor: sim.plan.cluster.replication_factor.min(alive.max(1)),
             assignments: Vec::new(),
-            configs: settings.iter().map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).collect(),
+            configs: settings
+                .iter()
+                .map(|(name, value)| (name.to_owned(), Some(value.to_owned())))
+                .collect(),
         };
         if let Some(result) =
             ask(sim, controller(sim), |broker| broker.create_topic(topic, CALL_TIMEOUT)).await
         {
-            note!(sim.trace, "the topic {name} is created as {id} with {partitions} partitions: {result:?}");
+            note!(
+                sim.trace,
+                "the topic {name} is created as {id} with {partitions} partitions: {result:?}"
+            );
         }
     }
     exists()
@@ -78,7 +86,8 @@ pub(crate) async fn recreate(sim: &Sim, rng: &mut SimRng, until: Instant) {
 
 /// Adds a partition to the topic, if the plan allows another one.
 pub(crate) async fn add_partition(sim: &Sim) {
-    let count = sim.registry.cluster_state().topics.get(TOPIC).map_or(0, |topic| topic.partitions.len());
+    let count =
+        sim.registry.cluster_state().topics.get(TOPIC).map_or(0, |topic| topic.partitions.len());
     let count = i32::try_from(count + 1).unwrap_or(i32::MAX);
     if count > sim.plan.partitions_max {
         return sleep(CALL_INTERVAL).await;
@@ -91,7 +100,8 @@ pub(crate) async fn add_partition(sim: &Sim) {
         }
     }
     let topic = CreatePartitionsTopic { name: TOPIC.to_owned(), count, assignments: None };
-    let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() };
+    let request =
+        CreatePartitionsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() };
     let response = send(sim, controller(sim), 3, &request).await;
     note!(sim.trace, "the topic gets {count} partitions: {response:?}");
 }

@@ -11,15 +11,23 @@ pub(crate) const CLIENT: &[Setting] = &[
     Setting::not_drawn("client.id", "it is the name of the program"),
     Setting::not_drawn("security.protocol", "the simulated listeners have neither TLS nor logins"),
     Setting::not_drawn("sasl.mechanism", "the simulated listeners have no logins"),
-    Setting::not_drawn("milena.address.map", "the simulated sockets replace the transport that has tunnels"),
-    Setting::not_drawn("milena.socks5.proxy", "the simulated sockets replace the transport that has tunnels"),
+    Setting::not_drawn(
+        "milena.address.map",
+        "the simulated sockets replace the transport that has tunnels",
+    ),
+    Setting::not_drawn(
+        "milena.socks5.proxy",
+        "the simulated sockets replace the transport that has tunnels",
+    ),
     Setting::range("request.timeout.ms", REQUEST_TIMEOUT_MIN, TIMEOUT_MAX).percent(80),
     Setting::range("retry.backoff.ms", BACKOFF_MIN, BACKOFF_MAX).percent(15),
     Setting::range("retry.backoff.max.ms", BACKOFF_MIN, BACKOFF_MAX).percent(15),
     Setting::range("reconnect.backoff.ms", BACKOFF_MIN, BACKOFF_MAX).percent(15),
     Setting::range("reconnect.backoff.max.ms", BACKOFF_MIN, BACKOFF_MAX).percent(15),
-    Setting::range("socket.connection.setup.timeout.ms", REQUEST_TIMEOUT_MIN, TIMEOUT_MAX).percent(50),
-    Setting::range("socket.connection.setup.timeout.max.ms", REQUEST_TIMEOUT_MIN, TIMEOUT_MAX).percent(20),
+    Setting::range("socket.connection.setup.timeout.ms", REQUEST_TIMEOUT_MIN, TIMEOUT_MAX)
+        .percent(50),
+    Setting::range("socket.connection.setup.timeout.max.ms", REQUEST_TIMEOUT_MIN, TIMEOUT_MAX)
+        .percent(20),
     Setting::one_of("connections.max.idle.ms", &["-1", "1000", "3000", "10000"]).percent(20),
     Setting::range("send.buffer.bytes", 0, 1 << 24).percent(10),
     Setting::range("receive.buffer.bytes", 0, 1 << 24).percent(10),
@@ -29,8 +37,11 @@ pub(crate) const CLIENT: &[Setting] = &[
     Setting::range("metadata.recovery.rebootstrap.trigger.ms", 2_000, 300_000).percent(25),
     Setting::one_of("metadata.cluster.check.enable", &["true", "false"]).percent(15),
     Setting::one_of("allow.auto.create.topics", &["false", "true"]).percent(30),
-    Setting::one_of("max.in.flight.requests.per.connection", &["5", "1", "2", "3", "6", "2147483647"])
-        .percent(50),
+    Setting::one_of(
+        "max.in.flight.requests.per.connection",
+        &["5", "1", "2", "3", "6", "2147483647"],
+    )
+    .percent(50),
     Setting::one_of("enable.metrics.push", &["false", "true"]).percent(20),
     Setting::range("metrics.num.samples", 1, 100).percent(5),
     Setting::range("metrics.sample.window.ms", 0, 60_000).percent(5),
@@ -40,7 +51,8 @@ pub(crate) const CLIENT: &[Setting] = &[
     Setting::one_of("milena.address.family", &["any", "v4"]).percent(5),
 ];
 
-/// The boundary values of the settings. A client with such a value may make no progress, but all its other guarantees still hold.
+/// The boundary values of the settings. A client with such a value may make no progress, but all
+/// its other guarantees still hold.
 pub(crate) const EXTREME: &[Setting] = &[
     Setting::one_of("request.timeout.ms", &["0", "1", "20", "200", "2147483647"]).percent(20),
     Setting::one_of("retry.backoff.ms", NONE_OR_FOR_EVER).percent(15),
@@ -59,7 +71,8 @@ pub(crate) const EXTREME: &[Setting] = &[
 ];
 
 const INT_MAX: i64 = i32::MAX as i64;
-/// The lowest request.timeout.ms to use, which is more than the longest round trip of a healthy network.
+/// The lowest request.timeout.ms to use, which is more than the longest round trip of a healthy
+/// network.
 const REQUEST_TIMEOUT_MIN: i64 = 1_000;
 const TIMEOUT_MAX: i64 = 30_000;
 /// Shorter pauses make a seed expensive.
@@ -69,7 +82,8 @@ const BACKOFF_MAX: i64 = 3_000;
 const RESPONSE_MIN: i64 = 4 << 20;
 const NONE_OR_FOR_EVER: &[&str] = &["0", "1", "2147483647"];
 
-/// Draws the settings of the client `name` from [`CLIENT`] and `tables`, and in a few seeds from [`EXTREME`].
+/// Draws the settings of the client `name` from [`CLIENT`] and `tables`, and in a few seeds from
+/// [`EXTREME`].
 pub(crate) fn draw(choices: &SeedChoices, name: &str, tables: &[&[Setting]]) -> DrawnSettings {
     let mut drawn = draw_common(choices, name);
     for table in tables {
@@ -86,7 +100,8 @@ pub(crate) fn draw(choices: &SeedChoices, name: &str, tables: &[&[Setting]]) -> 
 /// Draws the settings of [`CLIENT`].
 pub(crate) fn draw_common(choices: &SeedChoices, name: &str) -> DrawnSettings {
     let mut drawn = choices.settings(name, CLIENT);
-    // Without a rebootstrap, a client that misses the replacement of all brokers would know only brokers that no longer exist.
+    // Without a rebootstrap, a client that misses the replacement of all brokers would know only
+    // brokers that no longer exist.
     if drawn.get("metadata.recovery.strategy") == Some("none")
         && choices.enabled().contains_key("fault/all-replaced")
     {
@@ -97,7 +112,8 @@ pub(crate) fn draw_common(choices: &SeedChoices, name: &str) -> DrawnSettings {
 
 /// Whether a value may keep the client from all progress, or from a recovery in a useful time.
 pub(crate) fn is_extreme(drawn: &DrawnSettings) -> bool {
-    let is_outside = |name, low, high| drawn.number(name).is_some_and(|value| value < low || value > high);
+    let is_outside =
+        |name, low, high| drawn.number(name).is_some_and(|value| value < low || value > high);
     let is_below = |name, low| drawn.number(name).is_some_and(|value| (0..low).contains(&value));
     TIMEOUTS.iter().any(|(name, _)| is_outside(*name, REQUEST_TIMEOUT_MIN, TIMEOUT_MAX))
         || BACKOFFS.iter().any(|(name, _)| is_outside(*name, 0, BACKOFF_MAX))
@@ -121,8 +137,8 @@ const BACKOFFS: [(&str, i64); 4] = [
     ("reconnect.backoff.max.ms", 1_000),
 ];
 
-/// How long the client may need to notice that the cluster works again: a request and a connection attempt time out, and a few
-/// backoffs pass.
+/// How long the client may need to notice that the cluster works again: a request and a connection
+/// attempt time out, and a few backoffs pass.
 pub(crate) fn recovery_time(drawn: &DrawnSettings) -> Duration {
     let [request, setup, setup_max] = TIMEOUTS.map(|setting| time(drawn, setting));
     request + setup.max(setup_max) + backoff_time(drawn)

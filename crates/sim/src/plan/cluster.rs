@@ -1,6 +1,7 @@
 //! [`ClusterPlan`]: the settings of the brokers and of the topic.
 //!
-//! Settings that only work together are a feature with its own table: retention needs short segments and frequent checks.
+//! Settings that only work together are a feature with its own table: retention needs short
+//! segments and frequent checks.
 
 use milena_broker::BrokerConfig;
 use milena_broker::simulation::setting_names;
@@ -13,7 +14,8 @@ const NO_SECURITY: &str = "the simulation has no TLS, no logins and no ACLs";
 /// The records of the coordinators must fit into the default of max.message.bytes.
 const MESSAGE_MAX_BYTES_MIN: i64 = 8_192;
 
-/// Settings of brokers that do not weaken any guarantee. No periodic task runs more often than every 20 ms, so that a seed stays cheap.
+/// Settings of brokers that do not weaken any guarantee. No periodic task runs more often than
+/// every 20 ms, so that a seed stays cheap.
 const BROKER: &[Setting] = &[
     Setting::one_of("auto.create.topics.enable", &["true"]),
     Setting::range("num.partitions", 1, 5),
@@ -30,20 +32,35 @@ const BROKER: &[Setting] = &[
     Setting::range("log.flush.offset.checkpoint.interval.ms", 100, 60_000),
     Setting::range("replica.high.watermark.checkpoint.interval.ms", 100, 600_000),
     Setting::range("log.cleaner.backoff.ms", 100, 15_000).percent(30),
-    Setting::one_of("replica.selector.class", &["org.apache.kafka.common.replica.RackAwareReplicaSelector"])
-        .percent(60),
+    Setting::one_of(
+        "replica.selector.class",
+        &["org.apache.kafka.common.replica.RackAwareReplicaSelector"],
+    )
+    .percent(60),
     Setting::range("queued.max.request.bytes", 1, 1 << 28),
     Setting::range("connections.max.idle.ms", 2_000, 600_000),
     Setting::range("quota.window.num", 1, 20),
     Setting::range("quota.window.size.seconds", 1, 5),
     Setting::not_drawn("replica.lag.time.max.ms", "the plan draws it with the session timeout"),
-    Setting::not_drawn("log.cleaner.enable", "without it, a compacted topic is like one without retention"),
+    Setting::not_drawn(
+        "log.cleaner.enable",
+        "without it, a compacted topic is like one without retention",
+    ),
     Setting::not_drawn("node.id", "each broker has its own"),
     Setting::not_drawn("broker.id", "another name of node.id"),
     Setting::not_drawn("broker.rack", "each broker has its own"),
-    Setting::not_drawn("delete.topic.enable", "only the API reads it, and the operator calls the controller"),
-    Setting::not_drawn("num.recovery.threads.per.data.dir", "real threads would make a seed irreproducible"),
-    Setting::not_drawn("telemetry.max.bytes", "the brokers have no receiver for the metrics of clients"),
+    Setting::not_drawn(
+        "delete.topic.enable",
+        "only the API reads it, and the operator calls the controller",
+    ),
+    Setting::not_drawn(
+        "num.recovery.threads.per.data.dir",
+        "real threads would make a seed irreproducible",
+    ),
+    Setting::not_drawn(
+        "telemetry.max.bytes",
+        "the brokers have no receiver for the metrics of clients",
+    ),
     Setting::not_drawn("connection.failed.authentication.delay.ms", NO_SECURITY),
     Setting::not_drawn("authorizer.class.name", NO_SECURITY),
     Setting::not_drawn("super.users", NO_SECURITY),
@@ -52,7 +69,8 @@ const BROKER: &[Setting] = &[
 
 /// Settings of logs that do not weaken any guarantee.
 const LOG: &[Setting] = &[
-    Setting::one_of("compression.type", &["uncompressed", "gzip", "snappy", "lz4", "zstd"]).percent(10),
+    Setting::one_of("compression.type", &["uncompressed", "gzip", "snappy", "lz4", "zstd"])
+        .percent(10),
     Setting::range("file.delete.delay.ms", 0, i64::MAX).percent(5),
     Setting::range("flush.messages", 1, 1_000).percent(10),
     Setting::range("flush.ms", 0, 10_000).percent(10),
@@ -190,7 +208,8 @@ pub struct ClusterPlan {
 
 impl ClusterPlan {
     pub(super) fn draw(choices: &SeedChoices, broker_count: i16) -> Self {
-        let features: Vec<_> = FEATURES.iter().filter(|one| choices.has(one.name, one.percent)).collect();
+        let features: Vec<_> =
+            FEATURES.iter().filter(|one| choices.has(one.name, one.percent)).collect();
         let mut plan = Self {
             replication_factor: choices
                 .pick("replication-factor", &[3, 3, 3, 3, 1, 2, 2, 5])
@@ -226,7 +245,8 @@ impl ClusterPlan {
         self.features.contains(&COMPACTION)
     }
 
-    /// The settings of a topic that accepts and keeps all small records, whatever the brokers' defaults are.
+    /// The settings of a topic that accepts and keeps all small records, whatever the brokers'
+    /// defaults are.
     pub(crate) fn plain_topic_settings() -> DrawnSettings {
         let mut settings = DrawnSettings::default();
         settings.set("cleanup.policy", "delete");
@@ -252,14 +272,18 @@ impl ClusterPlan {
         drawn
     }
 
-    /// Turns the settings of a topic into defaults of the brokers. Separately returns the settings that must stay on the topic, because
-    /// they would break other topics.
-    pub(crate) fn split_defaults(&self, settings: &DrawnSettings) -> (DrawnSettings, DrawnSettings) {
+    /// Turns the settings of a topic into defaults of the brokers. Separately returns the settings
+    /// that must stay on the topic, because they would break other topics.
+    pub(crate) fn split_defaults(
+        &self,
+        settings: &DrawnSettings,
+    ) -> (DrawnSettings, DrawnSettings) {
         let (mut defaults, mut own) = (DrawnSettings::default(), DrawnSettings::default());
         for (name, broker_name) in setting_names().1 {
             let Some(value) = settings.get(name) else { continue };
             let is_only_for_topic = match name {
-                // A follower that misses a tombstone would give its coordinator a wrong state, as in Kafka.
+                // A follower that misses a tombstone would give its coordinator a wrong state, as
+                // in Kafka.
                 "cleanup.policy" | "delete.retention.ms" => true,
                 "max.message.bytes" => settings.number(name) < Some(MESSAGE_MAX_BYTES_MIN),
                 "min.insync.replicas" => settings.number(name) > Some(self.broker_count.into()),
@@ -290,16 +314,22 @@ mod tests {
 
     #[test]
     fn each_setting_of_a_topic_is_drawn() {
-        let tables: Vec<_> = FEATURES.iter().map(|feature| feature.of_logs).chain([LOG, EXTREME]).collect();
+        let tables: Vec<_> =
+            FEATURES.iter().map(|feature| feature.of_logs).chain([LOG, EXTREME]).collect();
         assert_complete(setting_names().1.into_iter().map(|(name, _)| name), &tables);
     }
 
     #[test]
     fn each_setting_of_a_broker_is_drawn() {
-        let of_workloads =
-            [coordinator::BROKER_SETTINGS, share_groups::BROKER_SETTINGS, transactions::BROKER_SETTINGS];
-        let others = [BROKER, CONNECTION_LIMITS, REPLICATION_THROTTLES].into_iter().chain(of_workloads);
-        let tables: Vec<_> = FEATURES.iter().map(|feature| feature.of_brokers).chain(others).collect();
+        let of_workloads = [
+            coordinator::BROKER_SETTINGS,
+            share_groups::BROKER_SETTINGS,
+            transactions::BROKER_SETTINGS,
+        ];
+        let others =
+            [BROKER, CONNECTION_LIMITS, REPLICATION_THROTTLES].into_iter().chain(of_workloads);
+        let tables: Vec<_> =
+            FEATURES.iter().map(|feature| feature.of_brokers).chain(others).collect();
         assert_complete(setting_names().0, &tables);
     }
 }

@@ -12,7 +12,8 @@ pub(crate) const CONSUMER: &[Setting] = &[
     Setting::range("max.partition.fetch.bytes", 0, INT_MAX).percent(40),
     Setting::one_of("max.poll.records", &["1", "2", "3", "10", "2147483647"]).percent(50),
     Setting::one_of("check.crcs", &["false", "true"]).percent(10),
-    Setting::one_of("client.rack", &["rack-1", "rack-2", "rack-3", "rack-without-brokers"]).percent(25),
+    Setting::one_of("client.rack", &["rack-1", "rack-2", "rack-3", "rack-without-brokers"])
+        .percent(25),
     Setting::range("fetch.max.wait.ms", 100, 5_000).percent(30),
     Setting::range("default.api.timeout.ms", 2_000, 20_000).percent(80),
     Setting::one_of("isolation.level", &["read_committed", "read_uncommitted"]),
@@ -32,15 +33,16 @@ const OFFSET_RESETS: &[&str] = &[
     "by_duration:P99999D",
 ];
 
-/// The boundary values of the settings. With them a consumer makes no progress, or it sends requests without a pause.
+/// The boundary values of the settings. With them a consumer makes no progress, or it sends
+/// requests without a pause.
 pub(crate) const CONSUMER_EXTREME: &[Setting] = &[
     Setting::one_of("fetch.min.bytes", &["0"]).percent(20),
     Setting::one_of("fetch.max.wait.ms", NONE_OR_FOR_EVER).percent(30),
     Setting::one_of("default.api.timeout.ms", NONE_OR_FOR_EVER).percent(30),
 ];
 
-/// The setting values with which a group member must work, whatever else the seed chooses. `CoordinatorPlan::member_settings` makes them
-/// fit together.
+/// The setting values with which a group member must work, whatever else the seed chooses.
+/// `CoordinatorPlan::member_settings` makes them fit together.
 pub(crate) const GROUP: &[Setting] = &[
     Setting::not_drawn("group.id", "the program names its group"),
     Setting::one_of("group.protocol", &["consumer", "classic"]).percent(50),
@@ -58,7 +60,8 @@ pub(crate) const GROUP: &[Setting] = &[
 
 pub(super) const ASSIGNORS: &[&str] = &["range", "cooperative-sticky", "roundrobin", "sticky"];
 
-/// The boundary values of the settings. With them a member cannot join or stay in its group, or it sends requests without a pause.
+/// The boundary values of the settings. With them a member cannot join or stay in its group, or it
+/// sends requests without a pause.
 pub(crate) const GROUP_EXTREME: &[Setting] = &[
     Setting::one_of("session.timeout.ms", &["2", "50", "45000", "2147483647"]).percent(25),
     Setting::one_of("heartbeat.interval.ms", &["1", "2147483646"]).percent(25),
@@ -68,7 +71,8 @@ pub(crate) const GROUP_EXTREME: &[Setting] = &[
 
 /// Shortens fetch.max.wait.ms if a response is too small to reach fetch.min.bytes.
 ///
-/// Each such fetch waits for its full time, and returns one batch. At 5 s for each batch, no run would reach its end.
+/// Each such fetch waits for its full time, and returns one batch. At 5 s for each batch, no run
+/// would reach its end.
 pub(crate) fn limit_fetch_wait(settings: &mut DrawnSettings) {
     let is_small = |name| settings.number(name).is_some_and(|bytes| bytes < 1_000);
     if settings.get("fetch.min.bytes").is_some()

@@ -76,7 +76,8 @@ pub enum UsagePattern {
     Seeks,
     /// Another task pauses and resumes.
     Pauses,
-    /// The program seeks, pauses, resumes and commits several times just before a poll, without giving the driver a turn in between.
+    /// The program seeks, pauses, resumes and commits several times just before a poll, without
+    /// giving the driver a turn in between.
     CallsInBursts,
     /// The program changes its subscription or its assignment.
     Resubscribes,
@@ -129,7 +130,8 @@ pub struct ConsumerPlan {
     pub commits: CommitStyle,
     /// Whether another task handles the records after the next poll, and stores their offsets.
     pub has_worker: bool,
-    /// Whether a member collects its records in a batch, which its timer or its `revoked` callback writes.
+    /// Whether a member collects its records in a batch, which its timer or its `revoked` callback
+    /// writes.
     pub writes_batches: bool,
     /// How a member names its topics.
     pub selection: Selection,
@@ -146,7 +148,8 @@ pub struct SideTopic {
     pub partitions: i32,
     /// Whether its first partition gets megabytes, while the others get tiny records.
     pub is_busy: bool,
-    /// Whether its records come in transactions, so that markers and aborted records lie between them.
+    /// Whether its records come in transactions, so that markers and aborted records lie between
+    /// them.
     pub is_transactional: bool,
 }
 
@@ -161,29 +164,39 @@ pub struct ConsumersPlan {
     pub usage: Vec<UsagePattern>,
     /// The second topic, if the run has one.
     pub side_topic: Option<SideTopic>,
-    /// Whether they start late with the default sizes, so that their fetches grow and shrink with their links.
+    /// Whether they start late with the default sizes, so that their fetches grow and shrink with
+    /// their links.
     pub has_backlog: bool,
     /// How long they may need to catch up when the cluster works again.
     pub recovery_time: Duration,
 }
 
 /// The subscriptions in a run with two topics.
-pub(crate) const SUBSCRIPTIONS: [&[&str]; 3] = [&[super::TOPIC, SIDE_TOPIC], &[super::TOPIC], &[SIDE_TOPIC]];
+pub(crate) const SUBSCRIPTIONS: [&[&str]; 3] =
+    [&[super::TOPIC, SIDE_TOPIC], &[super::TOPIC], &[SIDE_TOPIC]];
 
-/// The first subscriptions of a crowded group, as indexes into `SUBSCRIPTIONS`. One member connects two groups that are otherwise
-/// independent.
+/// The first subscriptions of a crowded group, as indexes into `SUBSCRIPTIONS`. One member connects
+/// two groups that are otherwise independent.
 const CROWD: [usize; 6] = [1, 1, 2, 2, 2, 0];
 
 impl ConsumersPlan {
-    /// Draws standalone consumers or a group. `may_grow` is whether the topic can get more partitions.
-    pub(crate) fn draw(choices: &SeedChoices, is_group: bool, has_faults: bool, may_grow: bool) -> Self {
+    /// Draws standalone consumers or a group. `may_grow` is whether the topic can get more
+    /// partitions.
+    pub(crate) fn draw(
+        choices: &SeedChoices,
+        is_group: bool,
+        has_faults: bool,
+        may_grow: bool,
+    ) -> Self {
         let usage = USAGE_PATTERNS.iter().chain(FAULTS.iter().filter(|_| has_faults));
         let has_usage_patterns = choices.has("habits", if is_group { 95 } else { 60 });
-        let usage = usage.filter(|(_, name, percent)| has_usage_patterns && choices.has(name, *percent));
+        let usage =
+            usage.filter(|(_, name, percent)| has_usage_patterns && choices.has(name, *percent));
         let has_backlog = choices.has("backlog", 4);
         let is_crowded = is_group && choices.has_crowded_group();
         let side_counts: &[i32] = if is_crowded { &[19, 21] } else { &[2, 2, 3, 3, 4, 7, 21] };
-        let has_processors = is_group && (choices.has("processor", 25) || choices.has("batch-handlers", 20));
+        let has_processors =
+            is_group && (choices.has("processor", 25) || choices.has("batch-handlers", 20));
         let is_transactional =
             !has_backlog && choices.has("transactional-input", if has_processors { 50 } else { 8 });
         let has_side_topic = is_transactional
@@ -219,21 +232,24 @@ impl ConsumersPlan {
                 None => clients::recovery_time(settings),
             };
             if is_group && (may_grow || side_topic.is_some()) {
-                let age =
-                    settings.number("metadata.max.age.ms").unwrap_or(i64::MAX).min(REFRESH_INTERVAL_MAX);
+                let age = settings
+                    .number("metadata.max.age.ms")
+                    .unwrap_or(i64::MAX)
+                    .min(REFRESH_INTERVAL_MAX);
                 settings.set("metadata.max.age.ms", age);
                 recovery_time += Duration::from_millis(age.unsigned_abs());
             }
             if has_faults && choices.has("wire/stale-metadata", 8) {
-                // Force regular refreshes. Otherwise a working consumer would not ask for metadata, and would never get one of the stale
-                // responses.
+                // Force regular refreshes. Otherwise a working consumer would not ask for metadata,
+                // and would never get one of the stale responses.
                 settings.set(
                     "metadata.max.age.ms",
                     settings.number("metadata.max.age.ms").unwrap_or(100).min(100),
                 );
             }
             if !is_group && plan.usage.contains(&UsagePattern::LooksUp) {
-                // A lookup of a missing partition keeps the program from polling until it times out.
+                // A lookup of a missing partition keeps the program from polling until it times
+                // out.
                 recovery_time += Duration::from_millis(
                     settings
                         .number("default.api.timeout.ms")
@@ -252,7 +268,8 @@ impl ConsumersPlan {
     fn draw_machine(&self, choices: &SeedChoices, index: u32) -> ConsumerPlan {
         use CommitStyle::{Async, Automatic, Record, Sync, WhenRevoked};
         use ReadStyle::{Poll, Readers, Stream};
-        let name = format!("{}-{index}", if self.coordinator.is_some() { "member" } else { "consumer" });
+        let name =
+            format!("{}-{index}", if self.coordinator.is_some() { "member" } else { "consumer" });
         let choice = |what: &str| format!("{name}-{what}");
         let mut machine = ConsumerPlan {
             name: name.clone(),
@@ -265,11 +282,12 @@ impl ConsumersPlan {
             writes_batches: false,
             is_prompt: false,
             selection: Selection::Names,
-            topics: self
-                .side_topic
-                .map_or(SUBSCRIPTIONS[1], |_| SUBSCRIPTIONS[choices.pick(&choice("topics"), &[0, 0, 1, 2])]),
+            topics: self.side_topic.map_or(SUBSCRIPTIONS[1], |_| {
+                SUBSCRIPTIONS[choices.pick(&choice("topics"), &[0, 0, 1, 2])]
+            }),
         };
-        let (settings, is_busy) = (&mut machine.settings, self.side_topic.is_some_and(|topic| topic.is_busy));
+        let (settings, is_busy) =
+            (&mut machine.settings, self.side_topic.is_some_and(|topic| topic.is_busy));
         if let Some(coordinator) = &self.coordinator {
             *settings = coordinator.member_settings(choices, &name);
             settings.set("group.id", GROUP_ID);
@@ -277,8 +295,10 @@ impl ConsumersPlan {
                 &choice("style"),
                 &[Poll, Poll, Stream, Readers, if is_busy { Readers } else { Stream }, Readers],
             );
-            machine.commits =
-                choices.pick(&choice("commits"), &[Automatic, Automatic, Sync, Async, Record, WhenRevoked]);
+            machine.commits = choices.pick(
+                &choice("commits"),
+                &[Automatic, Automatic, Sync, Async, Record, WhenRevoked],
+            );
             if machine.commits == Automatic {
                 settings.remove("enable.auto.commit");
             } else if settings.get("enable.auto.commit").is_none() {
@@ -288,17 +308,23 @@ impl ConsumersPlan {
                 settings.set("enable.auto.offset.store", false);
             }
             let stores = settings.get("enable.auto.offset.store") == Some("false");
-            machine.has_worker = stores && machine.style != Readers && choices.has(&choice("worker"), 60);
-            if choices.has("processor", 25) && (index == 0 || choices.has(&choice("processor"), 75)) {
+            machine.has_worker =
+                stores && machine.style != Readers && choices.has(&choice("worker"), 60);
+            if choices.has("processor", 25) && (index == 0 || choices.has(&choice("processor"), 75))
+            {
                 machine.processor = Some(ProcessorPlan::draw(choices, &name));
             } else if choices.has("batch-handlers", 20)
                 && (index == 0 || choices.has(&choice("batch-handler"), 75))
             {
                 machine.processor = Some(ProcessorPlan::draw_with_batches(choices, &name));
             }
-            if machine.style != Readers && machine.processor.is_none() && choices.has("own-batches", 25) {
+            if machine.style != Readers
+                && machine.processor.is_none()
+                && choices.has("own-batches", 25)
+            {
                 (machine.writes_batches, machine.has_worker) = (true, false);
-                // Unless the program stores its offsets, auto-commit would cover the records in the open batch.
+                // Unless the program stores its offsets, auto-commit would cover the records in the
+                // open batch.
                 if machine.commits != Automatic || !stores {
                     machine.commits = Sync;
                     settings.set("enable.auto.commit", false);
@@ -307,7 +333,8 @@ impl ConsumersPlan {
             if choices.has(&choice("pattern"), 25) {
                 let by_broker = settings.get("group.protocol") == Some("consumer")
                     && choices.has(&choice("broker-pattern"), 50);
-                machine.selection = if by_broker { Selection::BrokerPattern } else { Selection::Pattern };
+                machine.selection =
+                    if by_broker { Selection::BrokerPattern } else { Selection::Pattern };
             }
         } else {
             *settings = clients::draw_common(choices, &name);
@@ -316,13 +343,16 @@ impl ConsumersPlan {
         }
         if self.has_backlog {
             machine.topics = SUBSCRIPTIONS[0];
-            ["fetch.max.bytes", "max.partition.fetch.bytes"].iter().for_each(|name| settings.remove(name));
+            ["fetch.max.bytes", "max.partition.fetch.bytes"]
+                .iter()
+                .for_each(|name| settings.remove(name));
             if choices.has("no-inventions", 0) {
                 settings.set("max.partition.fetch.bytes", 1 << 20);
             }
         } else if is_busy {
             // The limits for memory must be far below the size of the topic.
-            settings.set("fetch.max.bytes", choices.pick(&choice("small-fetches"), &[20_000, 50_000]));
+            settings
+                .set("fetch.max.bytes", choices.pick(&choice("small-fetches"), &[20_000, 50_000]));
             settings.remove("fetch.min.bytes");
             settings.remove("max.partition.fetch.bytes");
         }
@@ -335,13 +365,17 @@ impl ConsumersPlan {
         let extreme = choice("extreme");
         machine.extreme = choices.has(&extreme, 5).then(|| {
             let mut settings = machine.settings.clone();
-            let tables =
-                [EXTREME, CONSUMER_EXTREME, if self.coordinator.is_some() { GROUP_EXTREME } else { &[] }];
+            let tables = [
+                EXTREME,
+                CONSUMER_EXTREME,
+                if self.coordinator.is_some() { GROUP_EXTREME } else { &[] },
+            ];
             tables.iter().for_each(|table| settings.extend(choices.settings(&extreme, table)));
             remove_other_protocol(&mut settings);
             settings
         });
-        let delays = ["fetch.min.bytes", "fetch.max.wait.ms", "backoff", "unresponsive", "missing.topic"];
+        let delays =
+            ["fetch.min.bytes", "fetch.max.wait.ms", "backoff", "unresponsive", "missing.topic"];
         let is_delayed =
             machine.settings.iter().any(|(name, _)| delays.iter().any(|part| name.contains(part)));
         machine.is_prompt = !is_delayed

@@ -19,7 +19,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::range("group.consumer.max.size", 1, 4).percent(3),
     Setting::one_of("group.consumer.assignors", &["range,uniform", "uniform,range"]),
     Setting::range("group.consumer.regex.refresh.interval.ms", 500, 600_000),
-    Setting::one_of("group.consumer.migration.policy", &["upgrade", "downgrade", "disabled"]).percent(5),
+    Setting::one_of("group.consumer.migration.policy", &["upgrade", "downgrade", "disabled"])
+        .percent(5),
     Setting::range("group.consumer.session.timeout.ms", 3_000, 10_000).percent(100),
     Setting::range("group.consumer.heartbeat.interval.ms", 200, 1_000).percent(100),
     Setting::range("group.consumer.assignment.interval.ms", 0, 3_000).percent(70),
@@ -31,8 +32,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::not_drawn("group.consumer.max.assignment.interval.ms", LIMIT),
 ];
 
-/// The values to use for the settings above when the seed does not choose them. With Kafka's defaults, a run would spend most of its time
-/// waiting.
+/// The values to use for the settings above when the seed does not choose them. With Kafka's
+/// defaults, a run would spend most of its time waiting.
 const QUICK_DEFAULTS: [(&str, u64); 5] = [
     ("group.min.session.timeout.ms", 2_000),
     ("group.consumer.session.timeout.ms", 6_000),
@@ -61,7 +62,8 @@ pub struct CoordinatorPlan {
     pub protocols: Protocols,
     /// The assignor that all classic members support.
     pub assignor: &'static str,
-    /// Whether all members are static and cooperative, like the pods of a stateful application. They keep partitions the longest.
+    /// Whether all members are static and cooperative, like the pods of a stateful application.
+    /// They keep partitions the longest.
     pub is_stateful: bool,
 }
 
@@ -75,18 +77,25 @@ impl CoordinatorPlan {
         }
         settings.extend(choices.settings("coordinator", BROKER_SETTINGS));
         if choices.has("stateful-members", 10) {
-            return Self { settings, protocols: Classic, assignor: "cooperative-sticky", is_stateful: true };
+            return Self {
+                settings,
+                protocols: Classic,
+                assignor: "cooperative-sticky",
+                is_stateful: true,
+            };
         }
         if is_crowded {
             let assignor = choices.pick("assignor", &["sticky", "cooperative-sticky"]);
             return Self { settings, protocols: Classic, assignor, is_stateful: false };
         }
         let protocols = choices.pick("protocols", &[Classic, Classic, Consumer, Consumer, Mixed]);
-        let assignor = match choices.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {
-            // Like Kafka's, the coordinator does not convert a group whose assignor has user data.
-            "sticky" if protocols == Mixed => "range",
-            assignor => assignor,
-        };
+        let assignor =
+            match choices.pick("assignor", &[ASSIGNORS, &["cooperative-sticky"]].concat()) {
+                // Like Kafka's, the coordinator does not convert a group whose assignor has user
+                // data.
+                "sticky" if protocols == Mixed => "range",
+                assignor => assignor,
+            };
         Self { settings, protocols, assignor, is_stateful: false }
     }
 
@@ -98,7 +107,8 @@ impl CoordinatorPlan {
         }
     }
 
-    /// Draws the settings of the member `name`. They are valid together, and fit those of the other members.
+    /// Draws the settings of the member `name`. They are valid together, and fit those of the other
+    /// members.
     pub(crate) fn member_settings(&self, choices: &SeedChoices, name: &str) -> DrawnSettings {
         let mut drawn = DrawnSettings::default();
         drawn.set("session.timeout.ms", 6_000);
@@ -131,19 +141,22 @@ impl CoordinatorPlan {
         });
         let assignors: Vec<_> = preferred.into_iter().chain([self.assignor]).collect();
         drawn.set("partition.assignment.strategy", assignors.join(","));
-        let heartbeat =
-            drawn.number("heartbeat.interval.ms").min(drawn.number("session.timeout.ms").map(|ms| ms / 3));
+        let heartbeat = drawn
+            .number("heartbeat.interval.ms")
+            .min(drawn.number("session.timeout.ms").map(|ms| ms / 3));
         drawn.set("heartbeat.interval.ms", heartbeat.unwrap_or(1));
         remove_other_protocol(&mut drawn);
         drawn
     }
 
-    /// How long the group may need to settle because of this member, when the cluster works again. Its last JoinGroup may be lost, and the
-    /// session of the member before it may still run.
+    /// How long the group may need to settle because of this member, when the cluster works again.
+    /// Its last JoinGroup may be lost, and the session of the member before it may still run.
     pub(crate) fn recovery_time(&self, member: &DrawnSettings) -> Duration {
-        let session =
-            member.number("session.timeout.ms").or(self.settings.number("group.consumer.session.timeout.ms"));
-        let millis = session.unwrap_or(45_000) + 2 * member.number("max.poll.interval.ms").unwrap_or(300_000);
+        let session = member
+            .number("session.timeout.ms")
+            .or(self.settings.number("group.consumer.session.timeout.ms"));
+        let millis = session.unwrap_or(45_000)
+            + 2 * member.number("max.poll.interval.ms").unwrap_or(300_000);
         clients::recovery_time(member) + Duration::from_millis(millis.unsigned_abs())
     }
 }
@@ -151,7 +164,8 @@ impl CoordinatorPlan {
 /// Removes the settings that the member's protocol refuses.
 pub(super) fn remove_other_protocol(member: &mut DrawnSettings) {
     if member.get("group.protocol") == Some("consumer") {
-        for name in ["partition.assignment.strategy", "session.timeout.ms", "heartbeat.interval.ms"] {
+        for name in ["partition.assignment.strategy", "session.timeout.ms", "heartbeat.interval.ms"]
+        {
             member.remove(name);
         }
     } else {

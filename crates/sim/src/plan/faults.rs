@@ -125,10 +125,12 @@ impl FaultKind {
     /// Chooses which kinds of faults this seed turns on. Most seeds have a few, and some have many.
     pub(super) fn draw(choices: &SeedChoices) -> Vec<Self> {
         let factor = choices.rng("fault-kinds").pick(&[1, 2, 2, 2, 2, 2, 6]);
-        let drawn = SHARES.into_iter().filter(|(kind, share)| choices.has(&kind.name(), share * factor / 2));
+        let drawn = SHARES
+            .into_iter()
+            .filter(|(kind, share)| choices.has(&kind.name(), share * factor / 2));
         let mut kinds: Vec<_> = drawn.map(|(kind, _)| kind).collect();
-        // A client changes to a new cluster only if all of its bootstrap servers lead there, so a wipe cannot be combined with replacing
-        // all brokers.
+        // A client changes to a new cluster only if all of its bootstrap servers lead there, so a
+        // wipe cannot be combined with replacing all brokers.
         if kinds.contains(&Self::WipedCluster) {
             kinds.retain(|kind| *kind != Self::AllReplaced);
         }

@@ -25,19 +25,23 @@ pub struct ProcessorPlan {
     pub waiting_bytes: usize,
     /// Whether it has a dead-letter topic.
     pub has_dead_letters: bool,
-    /// The number of dead letters without a success in between, after which failures count as an outage.
+    /// The number of dead letters without a success in between, after which failures count as an
+    /// outage.
     pub max_dead_letters_in_a_row: Option<u32>,
-    /// Whether a stall of the program stops the processor's whole task, as a blocked thread does. Otherwise it delays one call.
+    /// Whether a stall of the program stops the processor's whole task, as a blocked thread does.
+    /// Otherwise it delays one call.
     pub blocks_thread: bool,
     /// Its drain timeout, in percent of the longest one that is allowed.
     pub drain_percent: u32,
     /// The handler sleeps for a random time of up to this long for each record.
     pub work_time: Duration,
-    /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths of a percent.
+    /// The share of the calls that fail, panic, or take longer than max.poll.interval.ms, in tenths
+    /// of a percent.
     pub faults_per_mille: u64,
     /// The database that each handler calls first, if there is one.
     pub database: Option<DatabasePlan>,
-    /// Set if the handler takes batches. The order, the concurrency and the bounds on waiting records then do not apply.
+    /// Set if the handler takes batches. The order, the concurrency and the bounds on waiting
+    /// records then do not apply.
     pub batches: Option<BatchPlan>,
 }
 
@@ -63,7 +67,8 @@ pub struct DatabasePlan {
     pub key_step: u64,
     /// The share of the calls that hang until the outage ends. The others fail.
     pub hang_percent: u64,
-    /// Whether a call that fails blames its records, as after a migration that has added a required column.
+    /// Whether a call that fails blames its records, as after a migration that has added a required
+    /// column.
     pub blames_records: bool,
 }
 
@@ -71,10 +76,13 @@ impl ProcessorPlan {
     /// Draws the processor of the member `name`.
     pub(super) fn draw(choices: &SeedChoices, name: &str) -> Self {
         let choice = |what: &str| format!("{name}-{what}");
-        let millis = |what: &str, values: &[u64]| Duration::from_millis(choices.pick(&choice(what), values));
+        let millis =
+            |what: &str, values: &[u64]| Duration::from_millis(choices.pick(&choice(what), values));
         Self {
-            order: choices
-                .pick(&choice("order"), &[Order::ByKey, Order::ByKey, Order::ByPartition, Order::Unordered]),
+            order: choices.pick(
+                &choice("order"),
+                &[Order::ByKey, Order::ByKey, Order::ByPartition, Order::Unordered],
+            ),
             concurrency: choices.pick(&choice("concurrency"), &[100, 1, 2, 8]),
             attempts: choices.pick(&choice("attempts"), &[4, 1, 2, u32::MAX]),
             pause: millis("retry-pause", &[100, 1, 20, 3_000]),
@@ -83,8 +91,10 @@ impl ProcessorPlan {
             waiting_records: choices.pick(&choice("waiting-records"), &[1_000, 1, 5, 30, 30]),
             waiting_bytes: choices.pick(&choice("waiting-bytes"), &[1 << 24, 1 << 24, 1, 2_000]),
             has_dead_letters: choices.has(&choice("dead-letters"), 70),
-            max_dead_letters_in_a_row: Some(choices.pick(&choice("dead-letter-limit"), &[100, 0, 1, 3]))
-                .filter(|limit| *limit > 0),
+            max_dead_letters_in_a_row: Some(
+                choices.pick(&choice("dead-letter-limit"), &[100, 0, 1, 3]),
+            )
+            .filter(|limit| *limit > 0),
             blocks_thread: choices.has(&choice("blocked-thread"), 50),
             drain_percent: choices.pick(&choice("drain-percent"), &[100, 100, 20, 0]),
             work_time: millis("work-time", &[0, 5, 60, 60, 600]),

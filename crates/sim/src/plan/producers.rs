@@ -30,10 +30,21 @@ pub(crate) const PRODUCER: &[Setting] = &[
     Setting::one_of("compression.zstd.level", &["-131072", "-1", "0", "1", "9", "22"]),
     Setting::one_of(
         "partitioner",
-        &["random", "consistent", "consistent_random", "murmur2", "murmur2_random", "fnv1a", "fnv1a_random"],
+        &[
+            "random",
+            "consistent",
+            "consistent_random",
+            "murmur2",
+            "murmur2_random",
+            "fnv1a",
+            "fnv1a_random",
+        ],
     ),
-    Setting::one_of("partitioner.class", &["org.apache.kafka.clients.producer.RoundRobinPartitioner", ""])
-        .percent(10),
+    Setting::one_of(
+        "partitioner.class",
+        &["org.apache.kafka.clients.producer.RoundRobinPartitioner", ""],
+    )
+    .percent(10),
     Setting::one_of("partitioner.rack.aware", TRUE_OR_FALSE).percent(15),
     Setting::one_of("client.rack", &["rack-1", "rack-2", "no-such-rack"]),
     Setting::one_of("partitioner.ignore.keys", TRUE_OR_FALSE).percent(10),
@@ -192,7 +203,18 @@ impl ProducerPlan {
             tasks: choices.pick(&choice("tasks"), &[1, 1, 1, 2, 3]),
             style: choices.pick(
                 &choice("style"),
-                &[Collect, Collect, AwaitEach, SendAndWait, TrySend, SendAll, Flush, Forget, Mixed, Mixed],
+                &[
+                    Collect,
+                    Collect,
+                    AwaitEach,
+                    SendAndWait,
+                    TrySend,
+                    SendAll,
+                    Flush,
+                    Forget,
+                    Mixed,
+                    Mixed,
+                ],
             ),
             placement: choices.pick(
                 &choice("placement"),
@@ -222,13 +244,15 @@ impl ProducerPlan {
         }
     }
 
-    /// Whether the settings let the producer deliver a plain record in a healthy cluster, and recover in a useful time.
+    /// Whether the settings let the producer deliver a plain record in a healthy cluster, and
+    /// recover in a useful time.
     #[must_use]
     pub fn can_work(&self) -> bool {
         let config = &self.config;
         let size = config.max_request_size.min(config.buffer_memory);
         !clients::is_extreme(&self.settings)
-            && (config.replication_timeout.is_zero() || config.replication_timeout >= REPLICATION_TIME)
+            && (config.replication_timeout.is_zero()
+                || config.replication_timeout >= REPLICATION_TIME)
             && size as u64 >= SIZE_MIN.unsigned_abs()
             && (config.linger.as_millis() as u64) < INT_MAX.unsigned_abs()
     }
@@ -239,12 +263,15 @@ impl ProducerPlan {
         clients::recovery_time(&self.settings) + self.config.linger
     }
 
-    /// Like `recovery_time`, but without waiting for timeouts. `None` if the settings make the client wait for them.
+    /// Like `recovery_time`, but without waiting for timeouts. `None` if the settings make the
+    /// client wait for them.
     #[must_use]
     pub fn failover_time(&self) -> Option<Duration> {
         let floor = self.config.client.unresponsive_timeout_min;
-        let is_prompt = self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
-        (is_prompt && self.can_work()).then(|| clients::backoff_time(&self.settings) + self.config.linger)
+        let is_prompt =
+            self.config.idempotence && !floor.is_zero() && floor <= Duration::from_millis(500);
+        (is_prompt && self.can_work())
+            .then(|| clients::backoff_time(&self.settings) + self.config.linger)
     }
 }
 
@@ -294,13 +321,17 @@ mod tests {
 
     #[test]
     fn each_setting_of_the_producer_is_drawn() {
-        assert_complete(ProducerConfig::rows().iter().map(|row| row.name), &[clients::CLIENT, PRODUCER]);
+        assert_complete(
+            ProducerConfig::rows().iter().map(|row| row.name),
+            &[clients::CLIENT, PRODUCER],
+        );
     }
 
     #[test]
     fn repaired_settings_are_valid() {
         for seed in 0..2_000 {
-            let mut config = ProducerPlan::random(0, &SeedChoices::new(seed, Forced::default())).config;
+            let mut config =
+                ProducerPlan::random(0, &SeedChoices::new(seed, Forced::default())).config;
             config.set("bootstrap.servers", "a:1").unwrap();
             assert_eq!(config.validate(), Ok(()), "seed {seed}");
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::clients::{self, CLIENT};
 use crate::choices::DrawnSettings;
 
-/// The settings that can prevent the work of a program, with values that allow it. When one of them is the cause of an error, the error's
-/// text must name it.
+/// The settings that can prevent the work of a program, with values that allow it. When one of them
+/// is the cause of an error, the error's text must name it.
 const LIMITS: [(&str, i64); 5] = [
     ("transaction.timeout.ms", 60_000),
     ("max.block.ms", 60_000),
@@ -36,7 +36,9 @@ impl ProgramPlan {
 
     /// Whether a setting may keep the program from all progress.
     pub(crate) fn is_extreme(&self) -> bool {
-        clients::is_extreme(&self.producer) || clients::is_extreme(&self.consumer) || self.hurries_followers()
+        clients::is_extreme(&self.producer)
+            || clients::is_extreme(&self.consumer)
+            || self.hurries_followers()
     }
 
     /// Whether milena.replication.timeout.ms is too short for healthy followers.
@@ -49,8 +51,9 @@ impl ProgramPlan {
         if self.hurries_followers() {
             self.producer.remove("milena.replication.timeout.ms");
         }
-        for drawn in
-            [&mut self.producer, &mut self.consumer].into_iter().filter(|drawn| clients::is_extreme(drawn))
+        for drawn in [&mut self.producer, &mut self.consumer]
+            .into_iter()
+            .filter(|drawn| clients::is_extreme(drawn))
         {
             CLIENT.iter().for_each(|setting| drawn.remove(setting.name()));
             drawn.remove("delivery.timeout.ms");
@@ -59,8 +62,9 @@ impl ProgramPlan {
 
     /// Returns the drawn limits that the text of an error points to.
     pub(crate) fn limits_in(&self, error: &str) -> Vec<&'static str> {
-        let is_named =
-            |name: &str| error.contains(name) || (name == "max.block.ms" && error.contains("metadata after"));
+        let is_named = |name: &str| {
+            error.contains(name) || (name == "max.block.ms" && error.contains("metadata after"))
+        };
         LIMITS
             .into_iter()
             .map(|(name, _)| name)

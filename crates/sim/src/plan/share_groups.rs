@@ -22,8 +22,8 @@ const TRUE_OR_FALSE: &[&str] = &["true", "false"];
 pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::one_of("share.version", &["1"]).percent(10),
     Setting::range("group.share.max.size", 1, 4).percent(5),
-    // With fewer sessions than workers, one worker waits forever (behaviour share_17). The sessions of frozen processes can still exhaust
-    // this limit.
+    // With fewer sessions than workers, one worker waits forever (behaviour share_17). The sessions
+    // of frozen processes can still exhaust this limit.
     Setting::range("group.share.max.share.sessions", 3, 6).percent(5),
     Setting::range("group.share.assignment.interval.ms", 0, 5_000).percent(50),
     Setting::range("group.share.delivery.count.limit", 2, 10).percent(50),
@@ -55,8 +55,8 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
     Setting::not_drawn("group.share.max.session.timeout.ms", LIMIT),
 ];
 
-/// The values to use for the settings above when the seed does not choose them. With Kafka's defaults, a run would spend most of its time
-/// waiting.
+/// The values to use for the settings above when the seed does not choose them. With Kafka's
+/// defaults, a run would spend most of its time waiting.
 const QUICK_DEFAULTS: [(&str, u64); 9] = [
     ("share.coordinator.state.topic.num.partitions", 1),
     ("group.share.delivery.count.limit", 10),
@@ -143,14 +143,16 @@ impl SharePlan {
 
     pub(crate) fn rules(&self) -> ShareRules {
         ShareRules {
-            delivery_limit: i16::try_from(self.number("share.delivery.count.limit")).unwrap_or(i16::MAX),
+            delivery_limit: i16::try_from(self.number("share.delivery.count.limit"))
+                .unwrap_or(i16::MAX),
             lock_timeout: self.time("share.record.lock.duration.ms"),
             starts_at_beginning: self.group.get("share.auto.offset.reset") == Some("earliest"),
             is_read_committed: self.group.get("share.isolation.level").is_some(),
         }
     }
 
-    /// The longest time of a commit. It retries until the locks end, and its last request can time out behind a fetch.
+    /// The longest time of a commit. It retries until the locks end, and its last request can time
+    /// out behind a fetch.
     pub(crate) fn commit_time(&self, worker: &ProgramPlan) -> Duration {
         self.rules().lock_timeout
             + millis(&worker.consumer, "request.timeout.ms", 30_000)
@@ -159,7 +161,8 @@ impl SharePlan {
 
     /// How long the workers may need to get all records when the cluster works again.
     pub(crate) fn recovery_time(&self) -> Duration {
-        let of_clients = self.workers.iter().map(|worker| clients::recovery_time(&worker.consumer)).max();
+        let of_clients =
+            self.workers.iter().map(|worker| clients::recovery_time(&worker.consumer)).max();
         of_clients.unwrap_or_default() * 2
             + self.time("share.session.timeout.ms")
             + self.rules().lock_timeout * 2
@@ -177,6 +180,9 @@ mod tests {
 
     #[test]
     fn each_setting_of_a_share_consumer_is_drawn() {
-        assert_complete(ShareConfig::rows().iter().map(|row| row.name), &[CLIENT, CONSUMER, SHARE_CONSUMER]);
+        assert_complete(
+            ShareConfig::rows().iter().map(|row| row.name),
+            &[CLIENT, CONSUMER, SHARE_CONSUMER],
+        );
     }
 }

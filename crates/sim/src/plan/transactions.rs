@@ -41,10 +41,13 @@ pub(crate) const BROKER_SETTINGS: &[Setting] = &[
 ];
 
 /// The settings that only a transactional producer has.
-const TRANSACTIONAL: &[Setting] = &[Setting::range("transaction.timeout.ms", 1_000, 20_000).percent(80)];
-/// Boundary values with which a producer cannot commit, until the simulated operator reads its errors and corrects the setting.
+const TRANSACTIONAL: &[Setting] =
+    &[Setting::range("transaction.timeout.ms", 1_000, 20_000).percent(80)];
+/// Boundary values with which a producer cannot commit, until the simulated operator reads its
+/// errors and corrects the setting.
 const TRANSACTIONAL_ENDS: &[Setting] =
-    &[Setting::one_of("transaction.timeout.ms", &["0", "1", "30", "200", "900000", "900001"]).percent(5)];
+    &[Setting::one_of("transaction.timeout.ms", &["0", "1", "30", "200", "900000", "900001"])
+        .percent(5)];
 
 const OUTPUT_SETTINGS: &[Setting] = &[
     Setting::one_of("cleanup.policy", &["compact", "compact,delete"]).percent(25),
@@ -57,7 +60,8 @@ const OUTPUT_SETTINGS: &[Setting] = &[
 
 /// The group of the processors.
 pub(crate) const PROCESSOR_GROUP: &str = "billing";
-/// How often a `TransactSession` renews its offsets while it gets no input (behaviour transactions_82).
+/// How often a `TransactSession` renews its offsets while it gets no input (behaviour
+/// transactions_82).
 pub(crate) const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The parameters of the transactions.
@@ -77,7 +81,8 @@ pub struct TransactionPlan {
     pub writers: Vec<ProgramPlan>,
     /// The consumers with read_committed.
     pub readers: Vec<ProgramPlan>,
-    /// Whether the processors get no input for longer than offsets.retention.minutes, after they have done their work.
+    /// Whether the processors get no input for longer than offsets.retention.minutes, after they
+    /// have done their work.
     pub has_quiet_night: bool,
 }
 
@@ -85,7 +90,8 @@ impl TransactionPlan {
     /// Draws all kinds of programs.
     pub(crate) fn draw(choices: &SeedChoices) -> Self {
         let mut plan = Self::draw_writers(choices, choices.pick("writers", &[0, 1, 1, 2]));
-        let reset = choices.pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
+        let reset = choices
+            .pick("processor-reset", &["earliest", "earliest", "latest", "by_duration:PT1S"]);
         let are_static = choices.has("static-processors", 25);
         plan.has_quiet_night = choices.has("quiet-night", 4);
         if plan.has_quiet_night {
@@ -107,7 +113,11 @@ impl TransactionPlan {
             if are_static {
                 consumer.set("group.instance.id", &name);
             }
-            plan.processors.push(ProgramPlan { producer: draw_producer(choices, &name), consumer, name });
+            plan.processors.push(ProgramPlan {
+                producer: draw_producer(choices, &name),
+                consumer,
+                name,
+            });
         }
         let name = "auditor".to_owned();
         let mut consumer = clients::draw(choices, &name, &[CONSUMER]);
@@ -118,10 +128,11 @@ impl TransactionPlan {
         plan
     }
 
-    /// Raises transactional.id.expiration.ms above the time that a processor with this fetch.max.wait.ms needs to get its first records.
+    /// Raises transactional.id.expiration.ms above the time that a processor with this
+    /// fetch.max.wait.ms needs to get its first records.
     ///
-    /// A processor sends nothing until its group has rebalanced and a fetch has returned. If its id always expired in that time, it could
-    /// never commit, with any client.
+    /// A processor sends nothing until its group has rebalanced and a fetch has returned. If its id
+    /// always expired in that time, it could never commit, with any client.
     pub(crate) fn leave_time_to_join(&mut self, fetch_max_wait_ms: Option<i64>) {
         let idle_ms = 5_000 + fetch_max_wait_ms.unwrap_or(500);
         if self.broker.number("transactional.id.expiration.ms").is_some_and(|ms| ms < idle_ms) {
@@ -171,7 +182,8 @@ impl TransactionPlan {
         self.processors.len() + self.writers.len() + self.readers.len()
     }
 
-    /// Returns the settings of [`LEDGER`] or [`OUTPUT`]. They replace the brokers' defaults that would refuse or remove records.
+    /// Returns the settings of [`LEDGER`] or [`OUTPUT`]. They replace the brokers' defaults that
+    /// would refuse or remove records.
     pub(crate) fn topic_settings(&self, topic: &str) -> DrawnSettings {
         let mut settings = ClusterPlan::plain_topic_settings();
         settings.set("max.message.bytes", OWN_BATCH_BYTES_MAX);
@@ -188,20 +200,26 @@ impl TransactionPlan {
     }
 
     pub(crate) fn rules(&self, choices: &SeedChoices) -> TransactionRules {
-        let reset = self.processors.first().and_then(|processor| processor.consumer.get("auto.offset.reset"));
+        let reset = self
+            .processors
+            .first()
+            .and_then(|processor| processor.consumer.get("auto.offset.reset"));
         TransactionRules {
             has_processors: reset.is_some(),
             starts_at_beginning: reset == Some("earliest"),
             has_v2: self.broker.get("transaction.version").is_none(),
             has_old_brokers: choices.enabled().contains_key("versions"),
-            lacks_verification: self.broker.get("transaction.partition.verification.enable") == Some("false"),
+            lacks_verification: self.broker.get("transaction.partition.verification.enable")
+                == Some("false"),
         }
     }
 
     /// How long the programs may need to continue when the cluster works again.
     pub(crate) fn recovery_time(&self) -> Duration {
-        let of_group =
-            self.processors.iter().map(|processor| self.coordinator.recovery_time(&processor.consumer));
+        let of_group = self
+            .processors
+            .iter()
+            .map(|processor| self.coordinator.recovery_time(&processor.consumer));
         let programs = self.processors.iter().chain(&self.writers).chain(&self.readers);
         let of_clients = programs.map(|program| {
             clients::recovery_time(&program.producer) + clients::recovery_time(&program.consumer)

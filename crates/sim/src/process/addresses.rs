@@ -1,6 +1,7 @@
 //! [`Addresses`]: the names and addresses of the brokers, as clients see them.
 //!
-//! `broker-N` has the address 10.0.M.N, where M counts how often its address has changed, like that of a pod.
+//! `broker-N` has the address 10.0.M.N, where M counts how often its address has changed, like that
+//! of a pod.
 
 use std::future::pending;
 use std::net::IpAddr;
@@ -23,7 +24,8 @@ pub(super) enum Route {
 
 #[derive(Debug, Clone, Copy)]
 enum Change {
-    /// The broker gets a new address. Its connections fall silent, and the old address has this route.
+    /// The broker gets a new address. Its connections fall silent, and the old address has this
+    /// route.
     Moved(Route),
     /// Only the connections fall silent, as behind a NAT that has forgotten them.
     Forgotten,
@@ -46,8 +48,9 @@ pub(super) struct Addresses {
 impl Addresses {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
         let (plan, mut changes) = (&sim.plan, Vec::new());
-        for (kind, name) in
-            ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"].into_iter().enumerate()
+        for (kind, name) in ["wire/moved", "wire/silent", "wire/swapped", "wire/unknown-name"]
+            .into_iter()
+            .enumerate()
         {
             if !(plan.has_faults && plan.choices.has(name, 8)) {
                 continue;
@@ -85,8 +88,9 @@ impl Addresses {
     }
 
     fn old_routes(&self, broker: i32) -> impl Iterator<Item = Route> {
-        self.past(broker)
-            .filter_map(|(_, change)| if let Change::Moved(route) = change { Some(route) } else { None })
+        self.past(broker).filter_map(|(_, change)| {
+            if let Change::Moved(route) = change { Some(route) } else { None }
+        })
     }
 
     pub(super) fn resolve(&self, host: &str) -> Option<IpAddr> {
@@ -97,7 +101,15 @@ impl Addresses {
         if is_unknown && self.sim.phase() == Phase::Running {
             return None;
         }
-        Some([10, 0, u8::try_from(self.old_routes(broker).count()).ok()?, u8::try_from(broker).ok()?].into())
+        Some(
+            [
+                10,
+                0,
+                u8::try_from(self.old_routes(broker).count()).ok()?,
+                u8::try_from(broker).ok()?,
+            ]
+            .into(),
+        )
     }
 
     pub(super) fn route(&self, address: IpAddr) -> Route {
@@ -107,7 +119,9 @@ impl Addresses {
             return Route::OtherCluster(broker.into());
         }
         let swapped = self.past(broker.into()).find_map(|(since, change)| match change {
-            Change::Swapped(lasts, other) if since < lasts && self.sim.phase() == Phase::Running => {
+            Change::Swapped(lasts, other)
+                if since < lasts && self.sim.phase() == Phase::Running =>
+            {
                 Some(Route::To(other))
             }
             _ => None,
@@ -118,8 +132,8 @@ impl Addresses {
             .unwrap_or(Route::To(broker.into()))
     }
 
-    /// Whether a broker's name now leads to another cluster. A producer that has queued no record may not know its cluster yet, and would
-    /// be right to use the first one that answers.
+    /// Whether a broker's name now leads to another cluster. A producer that has queued no record
+    /// may not know its cluster yet, and would be right to use the first one that answers.
     fn is_taken_over(&self, broker: i32) -> bool {
         if self.sim.phase() != Phase::Running
             || !self.past(broker).any(|(_, change)| matches!(change, Change::TakenOver))
@@ -134,9 +148,13 @@ impl Addresses {
     /// Completes when a connection to `broker` that is opened now falls silent.
     pub(super) async fn wait_for_silence(&self, broker: i32) {
         let silencing = self.changes.iter().filter(|(_, id, change)| {
-            *id == broker && matches!(change, Change::Moved(_) | Change::Forgotten | Change::TakenOver)
+            *id == broker
+                && matches!(change, Change::Moved(_) | Change::Forgotten | Change::TakenOver)
         });
-        match silencing.map(|(at, ..)| at.saturating_sub(self.sim.now())).find(|rest| !rest.is_zero()) {
+        match silencing
+            .map(|(at, ..)| at.saturating_sub(self.sim.now()))
+            .find(|rest| !rest.is_zero())
+        {
             Some(rest) => sleep(rest).await,
             None => pending().await,
         }

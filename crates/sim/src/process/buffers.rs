@@ -22,7 +22,8 @@ pub(super) struct Buffers {
     end: Option<Result<(), io::ErrorKind>>,
     /// When it has done that, since the start of the run.
     pub(super) ended_at: Option<Duration>,
-    /// The number of reads that find nothing, because the runtime has not yet asked the operating system for events.
+    /// The number of reads that find nothing, because the runtime has not yet asked the operating
+    /// system for events.
     pub(super) late_reads: u64,
     process: Option<Waker>,
     machine: Option<Waker>,
@@ -55,7 +56,11 @@ impl Buffers {
         Poll::Ready(Ok(()))
     }
 
-    pub(super) fn poll_write(&mut self, context: &Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    pub(super) fn poll_write(
+        &mut self,
+        context: &Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         if matches!(self.end, Some(Err(_))) {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
@@ -82,7 +87,11 @@ impl Buffers {
 /// The side of the machine.
 impl Buffers {
     /// Takes up to `limit` written bytes. `None` if there will be no more.
-    pub(super) fn poll_unsent(&mut self, context: &Context<'_>, limit: usize) -> Poll<Option<Bytes>> {
+    pub(super) fn poll_unsent(
+        &mut self,
+        context: &Context<'_>,
+        limit: usize,
+    ) -> Poll<Option<Bytes>> {
         if !self.unsent.is_empty() {
             if self.unsent.len() == SEND_BUFFER {
                 wake(&mut self.process);

@@ -31,7 +31,8 @@ struct Shape {
     round_trip: Duration,
 }
 
-/// The link that all connections of a process share. It becomes perfect when the faults are healed, unless the plan says otherwise.
+/// The link that all connections of a process share. It becomes perfect when the faults are healed,
+/// unless the plan says otherwise.
 pub(super) struct Link {
     sim: Arc<Sim>,
     machine: MachineId,
@@ -45,17 +46,22 @@ impl Link {
     pub(super) fn draw(sim: &Arc<Sim>, client: u32) -> Self {
         let choices = &sim.plan.choices;
         let (is_narrow, is_distant) = (sim.plan.has_narrow_links(), sim.plan.has_distant_links());
-        let changes = if (is_narrow || is_distant) && choices.has("link/changes", 50) { 4 } else { 0 };
+        let changes =
+            if (is_narrow || is_distant) && choices.has("link/changes", 50) { 4 } else { 0 };
         let mut rng = choices.rng(&format!("link/{client}"));
         let mut shapes = Vec::new();
         for index in 0..=changes {
-            let from =
-                if index == 0 { Duration::ZERO } else { rng.time(Duration::ZERO, sim.plan.faults_for) };
+            let from = if index == 0 {
+                Duration::ZERO
+            } else {
+                rng.time(Duration::ZERO, sim.plan.faults_for)
+            };
             let rate = spread(&mut rng, RATES.0, RATES.1).cast_unsigned();
             let round_trip = spread(&mut rng, ROUND_TRIPS.0, ROUND_TRIPS.1).cast_unsigned();
             let is_perfect = changes > 0 && rng.one_in(3);
             let rate = (is_narrow && !is_perfect).then_some(rate);
-            let round_trip = Duration::from_millis(if is_distant && !is_perfect { round_trip } else { 0 });
+            let round_trip =
+                Duration::from_millis(if is_distant && !is_perfect { round_trip } else { 0 });
             shapes.push((from, Shape { rate, round_trip }));
         }
         shapes.sort_by_key(|(from, _)| *from);
@@ -87,14 +93,18 @@ impl Link {
     pub(super) async fn transmit(&self, direction: Direction, bytes: usize) {
         self.update_distance();
         let Some(rate) = self.shape().rate else { return };
-        let (now, takes) = (Instant::now(), Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate));
+        let (now, takes) =
+            (Instant::now(), Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate));
         let until = {
             let busy_until = &mut self.busy_until.lock()[direction as usize];
             *busy_until = now.max(*busy_until) + takes;
             *busy_until
         };
-        // Timers have a resolution of one millisecond, so the remainder is added to the wait of the next bytes.
-        if let Some(until) = until.checked_sub(Duration::from_millis(1)).filter(|until| *until > now) {
+        // Timers have a resolution of one millisecond, so the remainder is added to the wait of the
+        // next bytes.
+        if let Some(until) =
+            until.checked_sub(Duration::from_millis(1)).filter(|until| *until > now)
+        {
             sleep_until(until).await;
         }
     }

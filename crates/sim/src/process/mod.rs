@@ -1,6 +1,7 @@
 //! [`Process`]: a program with Milena's clients on a simulated machine. It can freeze and crash.
 //!
-//! A request travels through the process's `socket` with its `buffers`, the machine's `link`, a `proxy` and the network.
+//! A request travels through the process's `socket` with its `buffers`, the machine's `link`, a
+//! `proxy` and the network.
 
 mod addresses;
 mod buffers;
@@ -28,7 +29,8 @@ use crate::note;
 use crate::rng::SimRng;
 use crate::sim::{Phase, Sim, client_clock_ms};
 
-/// The maximum number of turns of a process at the same virtual time. More mean that it is in an endless loop.
+/// The maximum number of turns of a process at the same virtual time. More mean that it is in an
+/// endless loop.
 const MAX_TURNS_PER_INSTANT: u32 = 100_000;
 /// The maximum number of turns after a freeze until a task sees what has happened to its socket.
 const MAX_LATE_READS: u64 = 2;
@@ -68,8 +70,13 @@ struct State {
 }
 
 impl Process {
-    /// Starts a program on the machine of client `id`. When it returns, its other tasks and the drivers of its dropped clients continue.
-    pub fn start(sim: &Arc<Sim>, id: u32, program: impl Future<Output = ()> + Send + 'static) -> Self {
+    /// Starts a program on the machine of client `id`. When it returns, its other tasks and the
+    /// drivers of its dropped clients continue.
+    pub fn start(
+        sim: &Arc<Sim>,
+        id: u32,
+        program: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
         let _uncharged = AccountGuard::to_nobody();
         let state = State {
             rng: sim.rng("process", id.cast_signed()).fork(),
@@ -138,7 +145,8 @@ impl Process {
         state.freezes = state.freezes.saturating_sub(1);
     }
 
-    /// Ends the process, like SIGKILL: its tasks get no further turn. The machine sends what was written, and closes the connections.
+    /// Ends the process, like SIGKILL: its tasks get no further turn. The machine sends what was
+    /// written, and closes the connections.
     pub fn crash(&self) {
         note!(self.0.sim.trace, "c{} crashes", self.0.id);
         self.0.crash();
@@ -176,8 +184,9 @@ pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) 
     Process::current().0.spawn(task)
 }
 
-/// The bytes that the caller's process has allocated and not freed, without the history and the buffers of its sockets. It can differ a
-/// little between two runs of a seed, so only compare it with a generous limit.
+/// The bytes that the caller's process has allocated and not freed, without the history and the
+/// buffers of its sockets. It can differ a little between two runs of a seed, so only compare it
+/// with a generous limit.
 ///
 /// # Panics
 /// The caller belongs to no process.

@@ -1,6 +1,7 @@
 //! [`Sockets`]: the connections of a process.
 //!
-//! A task of the machine moves the frames of a connection, even while the process is frozen and after it has closed the connection.
+//! A task of the machine moves the frames of a connection, even while the process is frozen and
+//! after it has closed the connection.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -58,7 +59,10 @@ impl Sockets {
         Some((address, port).into())
     }
 
-    pub(super) async fn connect(self: Arc<Self>, address: SocketAddr) -> io::Result<Box<dyn Socket>> {
+    pub(super) async fn connect(
+        self: Arc<Self>,
+        address: SocketAddr,
+    ) -> io::Result<Box<dyn Socket>> {
         self.link.update_distance();
         let attempt = ConnectAttempt(&self);
         let (broker, is_of_other_cluster) = match self.addresses.route(address.ip()) {
@@ -67,8 +71,11 @@ impl Sockets {
             Route::Refused => return Err(io::ErrorKind::ConnectionRefused.into()),
             Route::Silent => pending().await,
         };
-        let stream =
-            self.sim.network.connect(self.machine, MachineId::Broker(broker), address.port()).await?;
+        let stream = self
+            .sim
+            .network
+            .connect(self.machine, MachineId::Broker(broker), address.port())
+            .await?;
         attempt.succeed();
         let _uncharged = AccountGuard::to_nobody();
         let buffers = Arc::<Mutex<Buffers>>::default();
@@ -137,8 +144,11 @@ impl Sockets {
             poll_fn(|context| buffers.lock().poll_unsent(context, self.link.segment())).await
         {
             self.link.transmit(Direction::Up, bytes.len()).await;
-            unacknowledged =
-                if network.is_open(self.machine, broker) { 0 } else { unacknowledged + bytes.len() };
+            unacknowledged = if network.is_open(self.machine, broker) {
+                0
+            } else {
+                unacknowledged + bytes.len()
+            };
             arrived.extend_from_slice(&bytes);
             while let Some(frame) = split_frame(&mut arrived) {
                 if stream.send(proxy.pass_request(frame).await?).is_err() {
@@ -172,7 +182,8 @@ impl Sockets {
     }
 }
 
-/// An attempt to reach a broker. Unless it succeeds, it is noted as failed when it is dropped, because the client may give it up at any time.
+/// An attempt to reach a broker. Unless it succeeds, it is noted as failed when it is dropped,
+/// because the client may give it up at any time.
 struct ConnectAttempt<'a>(&'a Sockets);
 
 impl ConnectAttempt<'_> {
@@ -236,7 +247,11 @@ impl AsyncRead for ClientSocket {
 }
 
 impl AsyncWrite for ClientSocket {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let (this, _uncharged) = (self.get_mut(), AccountGuard::to_nobody());
         let bytes = &bytes[..ready!(this.buffers.lock().poll_write(context, bytes))?];
         this.written.extend_from_slice(bytes);

@@ -12,7 +12,8 @@ use crate::history::RecordId;
 use crate::plan::Placement;
 use crate::sim::Phase;
 
-/// If one record causes more calls than this, `send` is in an endless loop, and only a panic can end it.
+/// If one record causes more calls than this, `send` is in an endless loop, and only a panic can
+/// end it.
 const CALLS_MAX: u32 = 1_000;
 
 /// Selects the partitions in turn. It leaves some records to the producer.

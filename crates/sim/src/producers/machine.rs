@@ -18,8 +18,11 @@ const BACKLOG_TIME_MAX: Duration = secs(600);
 
 /// Runs the program until it has ended after the faults.
 pub(crate) async fn run(sim: Arc<Sim>, id: u32, plan: ProducerPlan) {
-    let machine =
-        ProducerHistory { promises: promises(&plan, &sim), world: world(&sim), ..Default::default() };
+    let machine = ProducerHistory {
+        promises: promises(&plan, &sim),
+        world: world(&sim),
+        ..Default::default()
+    };
     sim.history().producers.insert(id, machine);
     let mut rng = sim.plan.choices.rng(&format!("{}/machine", plan.name));
     let recorder = ProducerRecorder { sim: Arc::clone(&sim), id, plan: Arc::new(plan) };
@@ -54,8 +57,10 @@ pub(crate) fn end_timeout(plan: &ProducerPlan) -> Duration {
 fn promises(plan: &ProducerPlan, sim: &Sim) -> ProducerPromises {
     let config = &plan.config;
     // Without a rebootstrap, a client knows only the brokers of its last metadata.
-    let may_lose_cluster = !config.client.rebootstrap && sim.plan.faults.contains(&FaultKind::AllReplaced);
-    // A broker may close an idle connection just before linger.ms ends. As in Kafka, the backoff with its jitter then applies.
+    let may_lose_cluster =
+        !config.client.rebootstrap && sim.plan.faults.contains(&FaultKind::AllReplaced);
+    // A broker may close an idle connection just before linger.ms ends. As in Kafka, the backoff
+    // with its jitter then applies.
     let reconnect_time = match world(sim).closes_idle_connections {
         true => config.client.reconnect_backoff.mul_f64(1.2),
         false => Duration::ZERO,
@@ -82,6 +87,11 @@ fn world(sim: &Sim) -> ProducerWorld {
         brokers: sim.hosts.len(),
         has_faults: sim.plan.has_faults,
         is_slow: sim.plan.has_narrow_links() || sim.plan.has_distant_links(),
-        closes_idle_connections: sim.plan.cluster.broker_settings.number("connections.max.idle.ms").is_some(),
+        closes_idle_connections: sim
+            .plan
+            .cluster
+            .broker_settings
+            .number("connections.max.idle.ms")
+            .is_some(),
     }
 }

@@ -1,7 +1,8 @@
 //! The producers: programs on the public API that fill the topic, in each style of docs/produce.md.
 //!
-//! Start with [`machine`], which runs the [`program`] and freezes or kills its process. The program builds one producer after the other.
-//! Each one is a [`session`], which several [`writer`] tasks share. They send the [`records`], and note all results in the [`recorder`].
+//! Start with [`machine`], which runs the [`program`] and freezes or kills its process. The program
+//! builds one producer after the other. Each one is a [`session`], which several [`writer`] tasks
+//! share. They send the [`records`], and note all results in the [`recorder`].
 
 mod extensions;
 pub(crate) mod machine;

@@ -1,4 +1,5 @@
-//! The main task of a producer's program. It builds a producer, starts the writers, and replaces the producer when it must or wants to.
+//! The main task of a producer's program. It builds a producer, starts the writers, and replaces
+//! the producer when it must or wants to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +80,8 @@ pub(super) async fn run(recorder: ProducerRecorder) {
         }
         sleep(rng.time(ms(1), ms(300))).await;
     }
-    // A dropped producer may still be delivering its records, and a writer whose `send` waits still holds a clone of it.
+    // A dropped producer may still be delivering its records, and a writer whose `send` waits still
+    // holds a clone of it.
     let expired_at = sim.now() + close_timeout(plan);
     let is_busy = || {
         !writers.iter().all(JoinHandle::is_finished)
@@ -99,10 +101,14 @@ pub(super) async fn run(recorder: ProducerRecorder) {
 }
 
 /// Whether a record of this process has neither a known result nor an acknowledgement on the wire.
-fn has_unanswered_records(ProducerRecorder { sim, id, .. }: &ProducerRecorder, first_client: u32) -> bool {
+fn has_unanswered_records(
+    ProducerRecorder { sim, id, .. }: &ProducerRecorder,
+    first_client: u32,
+) -> bool {
     let history = sim.history();
-    let mut queued =
-        history.sent_by(*id).filter(|sent| sent.queued.is_some_and(|queued| queued.client >= first_client));
+    let mut queued = history
+        .sent_by(*id)
+        .filter(|sent| sent.queued.is_some_and(|queued| queued.client >= first_client));
     queued.any(|sent| sent.outcome.is_none() && !sent.has_response(ErrorCode::NONE))
 }
 
@@ -112,8 +118,10 @@ async fn wait_for_ending(session: &Session, rng: &mut SimRng) -> Ending {
     let orderly = Ending::Close(close_timeout(plan));
     let (lifetime, short) = (rng.time(ms(0), secs(8)), rng.time(ms(0), ms(100)));
     // A dropped producer goes on for delivery.timeout.ms.
-    let plain = if close_timeout(plan) == plan.config.delivery_timeout { Ending::Drop } else { orderly };
-    let sudden = [orderly, Ending::Close(ms(0)), Ending::Close(short), Ending::DropClose(short), plain];
+    let plain =
+        if close_timeout(plan) == plan.config.delivery_timeout { Ending::Drop } else { orderly };
+    let sudden =
+        [orderly, Ending::Close(ms(0)), Ending::Close(short), Ending::DropClose(short), plain];
     let sudden = rng.pick(&sudden);
     let rebuild = async {
         sleep(lifetime).await;
@@ -135,9 +143,11 @@ async fn input_ended(sim: &Sim) {
     }
 }
 
-/// Waits while the producer works through its backlog, so that the records of `prove_recovery` do not have to wait behind it.
+/// Waits while the producer works through its backlog, so that the records of `prove_recovery` do
+/// not have to wait behind it.
 ///
-/// The backlog moves as long as further records go out for the first time. Retries do not count, because they can go on forever.
+/// The backlog moves as long as further records go out for the first time. Retries do not count,
+/// because they can go on forever.
 async fn wait_for_backlog(Session { recorder, client, .. }: &Session) {
     let ProducerRecorder { sim, id, plan } = recorder;
     let started_at = sim.now();
@@ -151,8 +161,8 @@ async fn wait_for_backlog(Session { recorder, client, .. }: &Session) {
             moved_at = sent.attempts.first().map_or(moved_at, |first| first.at.max(moved_at));
             let is_written = sent.has_response(ErrorCode::NONE)
                 || (plan.config.acks == Acks::None && !sent.attempts.is_empty());
-            largest =
-                largest.max((sent.outcome.is_none() && !is_written).then_some(sent.content.size as u64));
+            largest = largest
+                .max((sent.outcome.is_none() && !is_written).then_some(sent.content.size as u64));
         }
         // The narrowest link carries ten bytes in a millisecond.
         if largest.is_none_or(|bytes| sim.now() > moved_at + secs(3) + ms(bytes / 10)) {

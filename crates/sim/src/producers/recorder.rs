@@ -25,7 +25,11 @@ impl ProducerRecorder {
         update(self.sim.history().producers.entry(self.id).or_default())
     }
 
-    pub(super) fn update_record<T>(&self, record: RecordId, update: impl FnOnce(&mut Sent) -> T) -> T {
+    pub(super) fn update_record<T>(
+        &self,
+        record: RecordId,
+        update: impl FnOnce(&mut Sent) -> T,
+    ) -> T {
         update(self.sim.history().sent.entry(record).or_default())
     }
 
@@ -37,14 +41,18 @@ impl ProducerRecorder {
     /// Notes that producer number `client` has accepted a record.
     pub(super) fn note_queued(&self, record: RecordId, client: u32) {
         let order = self.update_machine(|machine| post_increment(&mut machine.queued));
-        self.update_record(record, |sent| sent.queued = Some(Queued { at: self.sim.now(), client, order }));
+        self.update_record(record, |sent| {
+            sent.queued = Some(Queued { at: self.sim.now(), client, order })
+        });
     }
 
     /// Notes the result of a delivery.
     pub(super) fn note_result(&self, record: RecordId, result: &Result<RecordMetadata>) {
         let _uncharged = AccountGuard::to_nobody();
         let outcome = match result {
-            Ok(placed) => Outcome::Acknowledged { partition: Some(placed.partition), offset: placed.offset },
+            Ok(placed) => {
+                Outcome::Acknowledged { partition: Some(placed.partition), offset: placed.offset }
+            }
             Err(error) => Outcome::Failed(Failure::from(error)),
         };
         self.note_outcome(record, outcome);
@@ -57,12 +65,18 @@ impl ProducerRecorder {
 
     /// Notes the end of a wait for `record`, or for all records, if it is late.
     ///
-    /// The timeout of a batch that was sent counts from its youngest record (behaviour accumulator_65). That one was queued before the
-    /// batch's first attempt, and before the awaited record could have expired in its queue.
+    /// The timeout of a batch that was sent counts from its youngest record (behaviour
+    /// accumulator_65). That one was queued before the batch's first attempt, and before the
+    /// awaited record could have expired in its queue.
     ///
-    /// A record in an open batch gets its start time from the driver, up to 2 % of the timeout after `send`. If the process freezes before
-    /// that, the timeout starts only after the freeze.
-    pub(super) fn note_end_of_wait(&self, call: &'static str, record: Option<RecordId>, from: Duration) {
+    /// A record in an open batch gets its start time from the driver, up to 2 % of the timeout
+    /// after `send`. If the process freezes before that, the timeout starts only after the freeze.
+    pub(super) fn note_end_of_wait(
+        &self,
+        call: &'static str,
+        record: Option<RecordId>,
+        from: Duration,
+    ) {
         let setting = self.plan.config.delivery_timeout;
         let timeout = setting + setting / 50;
         if self.sim.now() <= from + timeout {
@@ -77,7 +91,8 @@ impl ProducerRecorder {
             })
         };
         let first_attempt = record.and_then(|record| history.sent.get(&record)?.attempts.first());
-        // A frozen driver cannot expire the batch, so records can still join it at the moment at which the process continues.
+        // A frozen driver cannot expire the batch, so records can still join it at the moment at
+        // which the process continues.
         let expired_at = freezes.iter().fold(dated_at(from) + timeout, |at, freeze| {
             if freeze.contains(&at) { *freeze.end() } else { at }
         });
@@ -92,7 +107,9 @@ impl ProducerRecorder {
     pub(super) fn note_end(&self, call: &'static str, from: Duration, timeout: Duration) {
         let (deadline, ended_at) = (from.saturating_add(timeout), self.sim.now());
         if ended_at > deadline {
-            self.update_machine(|machine| machine.overruns.push(Overrun { call, deadline, ended_at }));
+            self.update_machine(|machine| {
+                machine.overruns.push(Overrun { call, deadline, ended_at })
+            });
         }
     }
 

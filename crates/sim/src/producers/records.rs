@@ -98,9 +98,12 @@ impl RecordSource {
             draft.headers = &HEADERS[..self.rng.index(HEADERS.len() + 1)];
         }
         if kinds.has_own_timestamps && self.rng.one_in(8) {
-            let (now, distance) =
-                (client_clock_ms(self.recorder.sim.now()), spread(&mut self.rng, 1_000, 30 * DAY_MS));
-            draft.timestamp = Some(self.rng.pick(&[now - distance, now - distance, now + distance, 0]));
+            let (now, distance) = (
+                client_clock_ms(self.recorder.sim.now()),
+                spread(&mut self.rng, 1_000, 30 * DAY_MS),
+            );
+            draft.timestamp =
+                Some(self.rng.pick(&[now - distance, now - distance, now + distance, 0]));
         }
         if kinds.has_empty_values && self.rng.one_in(5) {
             draft.key = Some(draft.id.to_string().into_bytes());

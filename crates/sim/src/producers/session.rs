@@ -41,8 +41,8 @@ impl Session {
         let mut builder =
             plan.settings.iter().fold(builder, |builder, (name, value)| builder.set(name, value));
         if matches!(plan.placement, Placement::Partitioner | Placement::WrongPartitioner) {
-            builder =
-                builder.partitioner(RoundRobin { recorder: recorder.clone(), calls: AtomicUsize::new(0) });
+            builder = builder
+                .partitioner(RoundRobin { recorder: recorder.clone(), calls: AtomicUsize::new(0) });
         }
         let intercepted = Arc::default();
         if plan.has_interceptor {
@@ -119,10 +119,16 @@ impl Session {
     }
 
     /// Compares the result of `flush` or `close` with the deliveries that it has waited for.
-    pub(super) fn compare(&self, call: &str, summary: &Result<()>, deliveries: Vec<(RecordId, Delivery)>) {
+    pub(super) fn compare(
+        &self,
+        call: &str,
+        summary: &Result<()>,
+        deliveries: Vec<(RecordId, Delivery)>,
+    ) {
         for (record, mut delivery) in deliveries {
             let Some(result) = delivery.result() else {
-                self.recorder.report("ended early", format_args!("`{call}` has not waited for {record:?}"));
+                self.recorder
+                    .report("ended early", format_args!("`{call}` has not waited for {record:?}"));
                 continue;
             };
             self.recorder.note_result(record, &result);
@@ -130,11 +136,14 @@ impl Session {
             self.end_if_fatal(&error);
             match summary {
                 Ok(()) => {
-                    self.recorder.report("hidden failure", format_args!("`{call}` is Ok after: {error}"));
+                    self.recorder
+                        .report("hidden failure", format_args!("`{call}` is Ok after: {error}"));
                 }
                 Err(summary) if error.maybe_written() && !summary.maybe_written() => {
-                    self.recorder
-                        .report("not written", format_args!("`{call}` says so without proof: {error}"));
+                    self.recorder.report(
+                        "not written",
+                        format_args!("`{call}` says so without proof: {error}"),
+                    );
                 }
                 Err(_) => {}
             }
@@ -143,9 +152,11 @@ impl Session {
 
     /// Handles the result of `close`, when all tasks have ended.
     pub(super) fn note_closed(&self, result: &Result<()>) {
-        let (seen, queued) = (self.intercepted.load(Ordering::Relaxed), self.queued.load(Ordering::Relaxed));
+        let (seen, queued) =
+            (self.intercepted.load(Ordering::Relaxed), self.queued.load(Ordering::Relaxed));
         if self.recorder.plan.has_interceptor && seen != queued {
-            self.recorder.report("interceptor", format_args!("it saw {seen} results of {queued} records"));
+            self.recorder
+                .report("interceptor", format_args!("it saw {seen} results of {queued} records"));
         }
         self.compare("close", result, std::mem::take(&mut self.unread.lock()));
         if result.is_err() {
@@ -157,23 +168,30 @@ impl Session {
             if record.producer == self.recorder.id
                 && sent.queued.is_some_and(|queued| queued.client == self.client)
             {
-                sent.outcome.get_or_insert((now, Outcome::Acknowledged { partition: None, offset: None }));
+                sent.outcome
+                    .get_or_insert((now, Outcome::Acknowledged { partition: None, offset: None }));
             }
         }
     }
 
     /// Reads the results that other tasks hand over, until all these tasks have ended.
-    pub(super) async fn collect(self: Arc<Self>, mut handovers: mpsc::UnboundedReceiver<QueuedDeliveries>) {
+    pub(super) async fn collect(
+        self: Arc<Self>,
+        mut handovers: mpsc::UnboundedReceiver<QueuedDeliveries>,
+    ) {
         while let Some((records, mut deliveries, from)) = handovers.recv().await {
             if records.len() != deliveries.len() {
                 let counts = (records.len(), deliveries.len());
-                self.recorder
-                    .report("missing deliveries", format_args!("records and deliveries: {counts:?}"));
+                self.recorder.report(
+                    "missing deliveries",
+                    format_args!("records and deliveries: {counts:?}"),
+                );
                 continue;
             }
             for record in records {
                 let (result, from) = match deliveries.try_next() {
-                    // The result has arrived at an unknown time during the wait for an earlier record, whose deadline can be the later one.
+                    // The result has arrived at an unknown time during the wait for an earlier
+                    // record, whose deadline can be the later one.
                     Some(result) => (Some(result), self.recorder.sim.now()),
                     None => (deliveries.next().await, from),
                 };

@@ -82,7 +82,9 @@ impl Writer {
             was_idle = is_wild && plan.usage.idles && self.rng.one_in(5);
             let pause = match (was_idle, is_wild) {
                 (true, _) => self.rng.time(ms(300), secs(8)),
-                (false, true) => self.rng.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1)),
+                (false, true) => {
+                    self.rng.time(ms(1), plan.pause * u32::try_from(plan.tasks).unwrap_or(1))
+                }
                 (false, false) => self.rng.time(ms(1), PAUSE_WHEN_HEALED),
             };
             let _slept = timeout(pause, session.ended()).await;
@@ -97,7 +99,8 @@ impl Writer {
             let _uncharged = AccountGuard::to_nobody();
             Vec::from_iter((0..count).map(|_| self.records.next(partitions, is_wild)))
         };
-        let style = if plan.style == SendStyle::Mixed { self.rng.pick(&STYLES) } else { plan.style };
+        let style =
+            if plan.style == SendStyle::Mixed { self.rng.pick(&STYLES) } else { plan.style };
         if matches!(style, SendStyle::AwaitEach | SendStyle::SendAndWait) {
             drafts.truncate(usize::try_from(plan.burst).unwrap_or(1));
         }
@@ -141,7 +144,9 @@ impl Writer {
                 self.send_and_wait(draft).await;
                 continue;
             }
-            let Ok(delivery) = self.send(draft, style == SendStyle::TrySend).await else { continue };
+            let Ok(delivery) = self.send(draft, style == SendStyle::TrySend).await else {
+                continue;
+            };
             let now = session.recorder.sim.now();
             match style {
                 SendStyle::AwaitEach => session.note_delivery(draft.id, &delivery.await, now),
@@ -160,7 +165,8 @@ impl Writer {
     async fn send(&self, draft: &Draft, is_try: bool) -> Result<Delivery> {
         let recorder = &self.session.recorder;
         let (record, from) = (draft.begin(recorder), recorder.sim.now());
-        let result = if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
+        let result =
+            if is_try { self.producer.try_send(record) } else { self.producer.send(record).await };
         recorder.note_end("`send`", from, recorder.plan.config.max_block);
         match &result {
             Ok(_) => self.session.note_queued(draft.id),
@@ -174,7 +180,8 @@ impl Writer {
         let from = recorder.sim.now();
         let mut call = pin!(self.producer.send_and_wait(draft.begin(recorder)));
 
-        // The call does not say when it has queued its record. But no other task runs during a poll, so the producer's count does.
+        // The call does not say when it has queued its record. But no other task runs during a
+        // poll, so the producer's count does.
         let mut queued_at = None;
         let observed = poll_fn(|context| {
             let before = self.producer.incomplete_records();
@@ -194,7 +201,9 @@ impl Writer {
                 recorder.note_end("`send_and_wait`", from, recorder.plan.config.max_block);
                 self.session.note_refused(draft.id, error);
             }
-            (None, Ok(_)) => recorder.report("not queued", format_args!("{:?} is acknowledged", draft.id)),
+            (None, Ok(_)) => {
+                recorder.report("not queued", format_args!("{:?} is acknowledged", draft.id))
+            }
         }
     }
 
@@ -223,7 +232,10 @@ impl Writer {
                 begun.pop();
                 session.note_refused(last, &error);
                 if !begun.is_empty() && !error.maybe_written() {
-                    recorder.report("not written", format_args!("`send_all` has queued records: {error}"));
+                    recorder.report(
+                        "not written",
+                        format_args!("`send_all` has queued records: {error}"),
+                    );
                 }
                 Deliveries::take_from(&error).unwrap_or_default()
             }
@@ -252,7 +264,8 @@ impl Writer {
             self.collector.send((vec![record], deliveries, self.session.recorder.sim.now()));
     }
 
-    /// Sends a plain record to each partition, and returns whether all of them have reached their leaders.
+    /// Sends a plain record to each partition, and returns whether all of them have reached their
+    /// leaders.
     pub(super) async fn reach_all_partitions(&mut self) -> Result<bool> {
         let recorder = self.session.recorder.clone();
         let from = recorder.sim.now();
@@ -264,7 +277,8 @@ impl Writer {
             let delivery = self.send(&draft, false).await?;
             let from = recorder.sim.now();
             // In a destructive world, the partition may be one of a deleted topic.
-            let Ok(result) = timeout(recorder.plan.recovery_time().max(RECOVERY), delivery).await else {
+            let Ok(result) = timeout(recorder.plan.recovery_time().max(RECOVERY), delivery).await
+            else {
                 return Ok(false);
             };
             self.session.note_delivery(draft.id, &result, from);
@@ -279,6 +293,8 @@ impl Writer {
 
     fn check_memory(&self) {
         let held = held_bytes();
-        self.session.recorder.update_machine(|machine| machine.memory.peak = machine.memory.peak.max(held));
+        self.session
+            .recorder
+            .update_machine(|machine| machine.memory.peak = machine.memory.peak.max(held));
     }
 }

@@ -1,7 +1,9 @@
-//! Scripts: fixed sequences of steps with their own topics and programs, for the situations in which Kafka loses data.
+//! Scripts: fixed sequences of steps with their own topics and programs, for the situations in
+//! which Kafka loses data.
 //!
-//! The checkers would need a model of the damage to judge a random history with such a loss. A script has done the damage itself, so it
-//! knows exactly which records each program must get, and allows nothing else. The seed still varies the clients, the sizes and the timing.
+//! The checkers would need a model of the damage to judge a random history with such a loss. A
+//! script has done the damage itself, so it knows exactly which records each program must get, and
+//! allows nothing else. The seed still varies the clients, the sizes and the timing.
 
 pub(crate) mod new_clients;
 mod programs;
@@ -19,7 +21,8 @@ use crate::plan::{ms, secs};
 use crate::recovery::unrecovered_cluster;
 use crate::sim::Sim;
 
-/// The longest wait for one step. It is more than the default of request.timeout.ms and of a member's session together.
+/// The longest wait for one step. It is more than the default of request.timeout.ms and of a
+/// member's session together.
 const STEP_TIMEOUT: Duration = secs(90);
 
 /// The result of a step. The error is a violation, whose text begins with its kind and a colon.
@@ -51,15 +54,22 @@ async fn wait_until_resolved(mut obstacle: impl FnMut() -> Option<String>) -> Sc
 
 async fn wait_until(sim: &Sim, what: &str, mut is_done: impl FnMut() -> bool) -> ScriptResult {
     note!(sim.trace, "the script waits until {what}");
-    wait_until_resolved(|| (!is_done()).then(|| format!("script stuck: timed out waiting until {what}")))
-        .await
+    wait_until_resolved(|| {
+        (!is_done()).then(|| format!("script stuck: timed out waiting until {what}"))
+    })
+    .await
 }
 
 async fn wait_for_replicas(sim: &Sim) -> ScriptResult {
     wait_until_resolved(|| unrecovered_cluster(sim)).await
 }
 
-async fn create_topic(sim: &Sim, name: &str, partitions: i32, settings: &DrawnSettings) -> ScriptResult {
+async fn create_topic(
+    sim: &Sim,
+    name: &str,
+    partitions: i32,
+    settings: &DrawnSettings,
+) -> ScriptResult {
     if !topics::create(sim, name, partitions, settings, Instant::now() + STEP_TIMEOUT).await {
         return Err(format!("script stuck: no controller creates {name}"));
     }

@@ -1,8 +1,10 @@
-//! After a destructive world has recovered, new clients with new topics, groups and transactional ids must have all guarantees.
+//! After a destructive world has recovered, new clients with new topics, groups and transactional
+//! ids must have all guarantees.
 //!
-//! A producer fills a topic, a `TransactSession` copies it, and a member reads the copy. If the world has a share group, a new one reads the
-//! topic too. Halfway through, all these readers and one broker restart, so the coordinators load what they have written into their
-//! damaged logs. Each record must arrive exactly once, and in order.
+//! A producer fills a topic, a `TransactSession` copies it, and a member reads the copy. If the
+//! world has a share group, a new one reads the topic too. Halfway through, all these readers and
+//! one broker restart, so the coordinators load what they have written into their damaged logs.
+//! Each record must arrive exactly once, and in order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,7 +77,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
         }
     }
     // The markers and the aborted copies move the offsets of the results.
-    let values = |entries| by_partition(entries).into_iter().map(|entry| (entry.partition, entry.value));
+    let values =
+        |entries| by_partition(entries).into_iter().map(|entry| (entry.partition, entry.value));
     let received = reader.received();
     if !values(received.entries.clone()).eq(values(written)) || !received.errors.is_empty() {
         return Err(format!("wrong results for new clients: {received:?}"));
@@ -83,7 +86,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     Ok(())
 }
 
-/// Starts the copier again after an error, because the brokers of some worlds let a transactional.id expire within seconds.
+/// Starts the copier again after an error, because the brokers of some worlds let a
+/// transactional.id expire within seconds.
 async fn keep_copying(sim: Arc<Sim>, is_stopping: Arc<AtomicBool>) {
     let mut has_aborted = false;
     while !is_stopping.load(Ordering::Relaxed) {
@@ -111,7 +115,8 @@ async fn copy(sim: &Sim, is_stopping: &AtomicBool, has_aborted: &mut bool) -> Re
     let mut session = TransactSession::new(consumer, producer)?;
     while !is_stopping.load(Ordering::Relaxed) {
         let Ok(next) = timeout(POLL_TIMEOUT, session.next()).await else { continue };
-        let mut batch = next?.ok_or_else(|| Error::other("the session has ended, but it is not closed"))?;
+        let mut batch =
+            next?.ok_or_else(|| Error::other("the session has ended, but it is not closed"))?;
         for record in batch.records() {
             let entry = LogEntry::of(&record?);
             batch.send(Record::to(OUTPUT).partition(entry.partition).value(&entry.value)).await?;
@@ -129,8 +134,13 @@ async fn copy(sim: &Sim, is_stopping: &AtomicBool, has_aborted: &mut bool) -> Re
     session.close(CLOSE_TIMEOUT).await
 }
 
-/// Runs a worker until the group has accepted all records. It must not get one that an earlier worker has accepted.
-async fn run_share_group(sim: &Arc<Sim>, written: &[LogEntry], accepted: &Accepted) -> ScriptResult {
+/// Runs a worker until the group has accepted all records. It must not get one that an earlier
+/// worker has accepted.
+async fn run_share_group(
+    sim: &Arc<Sim>,
+    written: &[LogEntry],
+    accepted: &Accepted,
+) -> ScriptResult {
     let (own_sim, own_accepted) = (Arc::clone(sim), Arc::clone(accepted));
     let worker = StoppableProcess::start(sim, WORKER_MACHINE, |is_stopping| async move {
         if let Err(error) = accept_records(&own_sim, &own_accepted, &is_stopping).await {
@@ -150,12 +160,14 @@ async fn run_share_group(sim: &Arc<Sim>, written: &[LogEntry], accepted: &Accept
 }
 
 async fn accept_records(sim: &Sim, accepted: &Accepted, is_stopping: &AtomicBool) -> Result<()> {
-    let properties = [("bootstrap.servers", sim.plan.bootstrap()), ("group.id", SHARE_GROUP.to_owned())];
+    let properties =
+        [("bootstrap.servers", sim.plan.bootstrap()), ("group.id", SHARE_GROUP.to_owned())];
     let mut queue = ShareConsumer::from_properties(properties).build()?;
     queue.subscribe([INPUT])?;
     while !is_stopping.load(Ordering::Relaxed) {
         let Ok(records) = timeout(POLL_TIMEOUT, queue.poll()).await else { continue };
-        let entries: Vec<_> = records?.into_iter().flatten().map(|record| LogEntry::of(&record)).collect();
+        let entries: Vec<_> =
+            records?.into_iter().flatten().map(|record| LogEntry::of(&record)).collect();
         // A record whose acknowledgement has failed may be delivered again.
         let results = queue.commit_per_partition().await;
         let has_failed = |entry: &LogEntry| {

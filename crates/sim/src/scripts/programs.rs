@@ -1,4 +1,5 @@
-//! The programs that scripts direct: a [`ScriptedWriter`] and a [`ScriptedReader`], each in a process of its own.
+//! The programs that scripts direct: a [`ScriptedWriter`] and a [`ScriptedReader`], each in a
+//! process of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,8 +8,8 @@ use std::time::Duration;
 
 use milena::consumer::StartAt;
 use milena::{
-    Consumer, ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Record, Result,
-    TopicPartition,
+    Consumer, ConsumerRecord, ConsumerRecords, Error, ErrorKind, GroupConsumer, Producer, Record,
+    Result, TopicPartition,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
@@ -49,7 +50,8 @@ pub(super) struct LogEntry {
 
 impl LogEntry {
     pub(super) fn of(record: &ConsumerRecord) -> Self {
-        let value = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).into_owned();
+        let value =
+            String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).into_owned();
         Self { partition: record.partition, offset: record.offset, value }
     }
 }
@@ -73,7 +75,10 @@ impl StoppableProcess {
         program: impl FnOnce(Arc<AtomicBool>) -> F,
     ) -> Self {
         let is_stopping = Arc::default();
-        Self { process: Process::start(sim, machine, program(Arc::clone(&is_stopping))), is_stopping }
+        Self {
+            process: Process::start(sim, machine, program(Arc::clone(&is_stopping))),
+            is_stopping,
+        }
     }
 
     /// Lets the program close its clients.
@@ -108,14 +113,20 @@ impl ScriptedWriter {
             let builder = Producer::builder(bootstrap).set("allow.auto.create.topics", "false");
             let Ok(producer) = builder.build() else { return };
             while let Some((entries, reply)) = inbox.recv().await {
-                let _script_has_ended = reply.send(send_all(&producer, topic, &entries, &mut rng).await);
+                let _script_has_ended =
+                    reply.send(send_all(&producer, topic, &entries, &mut rng).await);
             }
         };
         let end_offsets = (0..partitions).map(|_| 0).collect();
-        Self { _service: StoppableProcess::start(sim, WRITER_MACHINE, |_| program), orders, end_offsets }
+        Self {
+            _service: StoppableProcess::start(sim, WRITER_MACHINE, |_| program),
+            orders,
+            end_offsets,
+        }
     }
 
-    /// Writes `count` records to each partition, with values such as `LABEL-0`. Each must be acknowledged at the next offset of its log.
+    /// Writes `count` records to each partition, with values such as `LABEL-0`. Each must be
+    /// acknowledged at the next offset of its log.
     pub(super) async fn write(&mut self, label: &str, count: u64) -> ScriptResult<Vec<LogEntry>> {
         let mut entries = Vec::new();
         for _ in 0..count {
@@ -131,10 +142,14 @@ impl ScriptedWriter {
         let (reply, result) = oneshot::channel();
         let _reported_below = self.orders.send((entries.clone(), reply));
         match result.await {
-            Ok(Ok(offsets)) if offsets.iter().copied().eq(entries.iter().map(|entry| Some(entry.offset))) => {
+            Ok(Ok(offsets))
+                if offsets.iter().copied().eq(entries.iter().map(|entry| Some(entry.offset))) =>
+            {
                 Ok(entries)
             }
-            Ok(Ok(offsets)) => Err(format!("written to other offsets: {entries:?} are at {offsets:?}")),
+            Ok(Ok(offsets)) => {
+                Err(format!("written to other offsets: {entries:?} are at {offsets:?}"))
+            }
             Ok(Err(error)) => Err(format!("not written: {entries:?}: {error}")),
             Err(_) => Err("not written: the writer has ended".to_owned()),
         }
@@ -149,8 +164,9 @@ async fn send_all(
 ) -> Result<Vec<Option<i64>>> {
     let mut deliveries = Vec::new();
     for entry in entries {
-        deliveries
-            .push(producer.send(Record::to(topic).partition(entry.partition).value(&entry.value)).await?);
+        deliveries.push(
+            producer.send(Record::to(topic).partition(entry.partition).value(&entry.value)).await?,
+        );
         // A pause ends the batch.
         if rng.one_in(2) {
             sleep(ms(20)).await;
@@ -171,7 +187,8 @@ pub(super) enum ReaderKind {
     Kip848Member,
 }
 
-/// What keeps a reader from watching the cluster change. It then has to find out afterwards what has happened.
+/// What keeps a reader from watching the cluster change. It then has to find out afterwards what
+/// has happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Absence {
     None,
@@ -216,10 +233,11 @@ impl ScriptedReader {
         use Absence::{Busy, CutOff, Frozen, Stopped};
         use ReaderKind::{ClassicMember, Kip848Member, Standalone};
         let kind = choices.pick("script/reader", &[Standalone, ClassicMember, Kip848Member]);
-        let absence = match choices.pick("script/absence", &[Absence::None, Busy, Frozen, CutOff, Stopped]) {
-            Stopped if kind == Standalone => Frozen,
-            absence => absence,
-        };
+        let absence =
+            match choices.pick("script/absence", &[Absence::None, Busy, Frozen, CutOff, Stopped]) {
+                Stopped if kind == Standalone => Frozen,
+                absence => absence,
+            };
         (kind, absence, choices.settings("script/reader", READER_SETTINGS))
     }
 
@@ -244,8 +262,13 @@ impl ScriptedReader {
             );
         }
         settings.extend(own_settings);
-        let program =
-            ReaderProgram { sim: Arc::clone(sim), topic, partitions, settings, received: Arc::default() };
+        let program = ReaderProgram {
+            sim: Arc::clone(sim),
+            topic,
+            partitions,
+            settings,
+            received: Arc::default(),
+        };
         let reader = Self { service: program.start(), program };
         wait_until(sim, "the reader has its positions", || {
             (0..partitions).all(|of| reader.received().positions.contains_key(&of))
@@ -264,8 +287,9 @@ impl ScriptedReader {
     pub(super) async fn wait_for(&self, wanted: &[LogEntry]) -> ScriptResult {
         wait_until_resolved(|| {
             let received = self.received();
-            let has_got =
-                |wanted: &&LogEntry| received.entries.iter().any(|entry| entry.value == wanted.value);
+            let has_got = |wanted: &&LogEntry| {
+                received.entries.iter().any(|entry| entry.value == wanted.value)
+            };
             match wanted.iter().find(|wanted| !has_got(wanted)) {
                 Some(missing) => Some(format!("never read: {missing:?} is not in {received:?}")),
                 None if received.committed < received.entries.len() => {
@@ -283,7 +307,9 @@ impl ScriptedReader {
             Absence::None => {}
             Absence::Busy => self.received().is_busy = true,
             Absence::Frozen => self.service.process.freeze(),
-            Absence::CutOff => self.links().for_each(|(from, to)| self.program.sim.network.block(from, to)),
+            Absence::CutOff => {
+                self.links().for_each(|(from, to)| self.program.sim.network.block(from, to))
+            }
             Absence::Stopped => self.service.stop(&self.program.sim).await?,
         }
         Ok(())
@@ -295,12 +321,15 @@ impl ScriptedReader {
             Absence::None => {}
             Absence::Busy => self.received().is_busy = false,
             Absence::Frozen => self.service.process.resume(),
-            Absence::CutOff => self.links().for_each(|(from, to)| self.program.sim.network.heal(from, to)),
+            Absence::CutOff => {
+                self.links().for_each(|(from, to)| self.program.sim.network.heal(from, to))
+            }
             Absence::Stopped => self.service = self.program.start(),
         }
     }
 
-    /// Replaces a member by its successor, so that the next records show where the group has committed.
+    /// Replaces a member by its successor, so that the next records show where the group has
+    /// committed.
     pub(super) async fn restart_member(&mut self) -> ScriptResult {
         if self.program.settings.get("group.id").is_some() {
             self.leave(Absence::Stopped).await?;
@@ -311,7 +340,11 @@ impl ScriptedReader {
 
     fn links(&self) -> impl Iterator<Item = (MachineId, MachineId)> {
         let own = MachineId::Client(READER_MACHINE);
-        self.program.sim.hosts.iter().flat_map(move |host| [(own, host.machine()), (host.machine(), own)])
+        self.program
+            .sim
+            .hosts
+            .iter()
+            .flat_map(move |host| [(own, host.machine()), (host.machine(), own)])
     }
 }
 
@@ -338,7 +371,8 @@ impl ReaderProgram {
         }
         let mut consumer = Consumer::from_properties(self.settings.iter()).build()?;
         consumer.assign(
-            (0..self.partitions).map(|of| (TopicPartition::new(self.topic, of), StartAt::Beginning)),
+            (0..self.partitions)
+                .map(|of| (TopicPartition::new(self.topic, of), StartAt::Beginning)),
         )?;
         Ok(AnyConsumer::Standalone(consumer))
     }
@@ -365,8 +399,9 @@ impl ReaderProgram {
                 Err(_) => {}
             }
             self.commit(&mut consumer).await?;
-            let positions = (0..self.partitions)
-                .filter_map(|of| Some((of, consumer.position(&TopicPartition::new(self.topic, of))?)));
+            let positions = (0..self.partitions).filter_map(|of| {
+                Some((of, consumer.position(&TopicPartition::new(self.topic, of))?))
+            });
             self.received.lock().positions = positions.collect();
         }
         match consumer {
@@ -382,7 +417,9 @@ impl ReaderProgram {
     fn recover(&self, consumer: &mut AnyConsumer, error: Error) -> Result<()> {
         note!(self.sim.trace, "the reader gets an error: {error}");
         let (partition, start) = match (error.kind(), error.partition(), error.offset()) {
-            (ErrorKind::LogTruncated, Some(partition), Some(offset)) => (partition, StartAt::Offset(offset)),
+            (ErrorKind::LogTruncated, Some(partition), Some(offset)) => {
+                (partition, StartAt::Offset(offset))
+            }
             (ErrorKind::OffsetOutOfRange, Some(partition), _) => (partition, StartAt::Beginning),
             _ => return Err(error),
         };

@@ -1,7 +1,9 @@
-//! A topic is deleted and created again, and old Metadata responses arrive afterwards. A consumer must get each record of both topics once.
+//! A topic is deleted and created again, and old Metadata responses arrive afterwards. A consumer
+//! must get each record of both topics once.
 //!
-//! The new topic may have grown beyond the old position before the consumer learns of it, so only the topic id shows the change. A
-//! consumer that keeps its position skips records. One that believes an old response resets twice, and gets records again.
+//! The new topic may have grown beyond the old position before the consumer learns of it, so only
+//! the topic id shows the change. A consumer that keeps its position skips records. One that
+//! believes an old response resets twice, and gets records again.
 
 use std::sync::Arc;
 
@@ -22,7 +24,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     let (choices, mut rng) = (&sim.plan.choices, sim.plan.choices.rng("script"));
     let (kind, absence, mut settings) = ScriptedReader::draw(choices);
     if choices.has("script/frequent-refreshes", 60) {
-        // A consumer that works does not ask for metadata, so only a routine refresh gets one of the old responses.
+        // A consumer that works does not ask for metadata, so only a routine refresh gets one of
+        // the old responses.
         settings.set("metadata.max.age.ms", 100);
     }
     let reports_reset = settings.get("auto.offset.reset") == Some("none");
@@ -35,7 +38,8 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     if !topics::delete(sim, TOPIC, Instant::now() + STEP_TIMEOUT).await {
         return Err(format!("script stuck: no controller deletes {TOPIC}"));
     }
-    // With a long pause the clients notice that the topic is missing, and with a short one they hardly can.
+    // With a long pause the clients notice that the topic is missing, and with a short one they
+    // hardly can.
     let longest = rng.pick(&[ms(0), ms(50), secs(2)]);
     sleep(rng.time(ms(0), longest)).await;
     create_topic(sim, TOPIC, partitions, &topic_settings).await?;
@@ -56,8 +60,10 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     if by_partition(received.entries.clone()) != by_partition(written) {
         return Err(format!("wrong records after a recreation: {received:?}"));
     }
-    // With auto.offset.reset=none, the program must hear of each partition that has lost its position, and only once.
-    let mut errors: Vec<_> = received.errors.iter().map(|error| (error.partition(), error.kind())).collect();
+    // With auto.offset.reset=none, the program must hear of each partition that has lost its
+    // position, and only once.
+    let mut errors: Vec<_> =
+        received.errors.iter().map(|error| (error.partition(), error.kind())).collect();
     errors.sort_by_key(|(partition, _)| *partition);
     let expected =
         (0..partitions).filter(|_| reports_reset).map(|of| (Some(of), ErrorKind::OffsetOutOfRange));

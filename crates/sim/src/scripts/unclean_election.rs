@@ -1,7 +1,9 @@
-//! One unclean election loses records that a consumer has already read. The consumer must go back to where the logs diverge (KIP-320).
+//! One unclean election loses records that a consumer has already read. The consumer must go back
+//! to where the logs diverge (KIP-320).
 //!
-//! Suppose that both replicas have the offsets 0 and 1, and only the leader has 2 to 4. The follower takes over, and writes other records
-//! to 2 to 6. The consumer's position 5 exists in that log too, so one that just fetches from there skips three records without an error.
+//! Suppose that both replicas have the offsets 0 and 1, and only the leader has 2 to 4. The
+//! follower takes over, and writes other records to 2 to 6. The consumer's position 5 exists in
+//! that log too, so one that just fetches from there skips three records without an error.
 
 use std::sync::Arc;
 
@@ -42,8 +44,10 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     let divergence = writer.end_offsets[0];
 
     stop(sim, follower, Stop::Kill).await;
-    wait_until(sim, "the follower has left the ISR", || state().is_some_and(|state| state.isr.len() == 1))
-        .await?;
+    wait_until(sim, "the follower has left the ISR", || {
+        state().is_some_and(|state| state.isr.len() == 1)
+    })
+    .await?;
     let mut lost = writer.write("lost", rng.range(1, 4)).await?;
     reader.wait_for(&lost).await?;
     reader.leave(absence).await?;
@@ -52,9 +56,12 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
 
     stop(sim, leader, rng.pick(&[Stop::Kill, Stop::Clean, Stop::PowerCut])).await;
     follower.start(sim).await;
-    wait_until(sim, "the follower leads", || state().is_some_and(|state| state.leader == follower.id))
-        .await?;
-    // The producer's next sequence number leaves a gap in this log. It must begin a new epoch, and must not fail the records.
+    wait_until(sim, "the follower leads", || {
+        state().is_some_and(|state| state.leader == follower.id)
+    })
+    .await?;
+    // The producer's next sequence number leaves a gap in this log. It must begin a new epoch, and
+    // must not fail the records.
     writer.end_offsets[0] = divergence;
     let mut new = writer.write("new", rng.range(1, 8)).await?;
     if rng.one_in(2) {
@@ -71,9 +78,13 @@ pub(crate) async fn play(sim: &Arc<Sim>) -> ScriptResult {
     check(&reader.received(), [&kept, &lost, &new], reports_truncation.then_some(divergence))
 }
 
-/// The reader must have got each kept record, the first of the lost ones, and each new record. With auto.offset.reset=none, it must have
-/// got one error, which names the offset `reported`.
-fn check(received: &Received, [kept, lost, new]: [&[LogEntry]; 3], reported: Option<i64>) -> ScriptResult {
+/// The reader must have got each kept record, the first of the lost ones, and each new record. With
+/// auto.offset.reset=none, it must have got one error, which names the offset `reported`.
+fn check(
+    received: &Received,
+    [kept, lost, new]: [&[LogEntry]; 3],
+    reported: Option<i64>,
+) -> ScriptResult {
     let between = received.entries.strip_prefix(kept).and_then(|rest| rest.strip_suffix(new));
     if !between.is_some_and(|between| lost.starts_with(between)) {
         return Err(format!("wrong records after a truncation: {received:?}"));

@@ -56,7 +56,8 @@ pub enum Ending {
 pub enum Staleness {
     /// The metadata updates are delayed, and so are the role changes that are queued behind them.
     Late,
-    /// The metadata updates arrive without their topics. The broker then names itself as the leader of partitions that it refuses.
+    /// The metadata updates arrive without their topics. The broker then names itself as the leader
+    /// of partitions that it refuses.
     Deaf,
 }
 
@@ -71,7 +72,8 @@ pub struct Host {
     process: Mutex<Process>,
     /// Locked while the broker starts or ends.
     turn: tokio::sync::Mutex<()>,
-    /// While set, the session is not renewed, and the broker does not notice changes of the cluster.
+    /// While set, the session is not renewed, and the broker does not notice changes of the
+    /// cluster.
     is_cut_off: AtomicBool,
     /// Whether the broker should run at all.
     is_in_use: AtomicBool,
@@ -192,7 +194,11 @@ impl Host {
         self.disk.create_dir_all(dir)?;
         for entry in self.disk.list(dir)? {
             let path = dir.join(&entry.name);
-            if entry.is_dir { self.disk.remove_dir_all(&path)? } else { self.disk.remove_file(&path)? }
+            if entry.is_dir {
+                self.disk.remove_dir_all(&path)?
+            } else {
+                self.disk.remove_file(&path)?
+            }
         }
         self.disk.sync_dir(dir)
     }
@@ -258,7 +264,10 @@ impl Host {
     pub async fn start(&self, sim: &Arc<Sim>) {
         let _turn = self.turn.lock().await;
         let mut process = self.process();
-        if process.broker.is_some() || !self.is_in_use() || self.kept_down.load(Ordering::Relaxed) > 0 {
+        if process.broker.is_some()
+            || !self.is_in_use()
+            || self.kept_down.load(Ordering::Relaxed) > 0
+        {
             return;
         }
         // The power was cut during the start.
@@ -279,7 +288,12 @@ impl Host {
                 let _listens = registry_changes.send(());
                 process.tasks = vec![
                     broker.spawn(accept(sim.clone(), self.id, broker.handler(), arrivals)),
-                    broker.spawn(run_membership(sim.clone(), self.id, broker.membership(), notifications)),
+                    broker.spawn(run_membership(
+                        sim.clone(),
+                        self.id,
+                        broker.membership(),
+                        notifications,
+                    )),
                 ];
                 process.registry_changes = Some(registry_changes);
                 process.broker = Some(broker);
@@ -295,8 +309,8 @@ impl Host {
             let mut process = self.process();
             let Some(broker) = process.broker.take() else { return };
             process.registry_changes = None;
-            process.lost_power =
-                matches!(ending, Ending::PowerCut | Ending::Unplugged) || self.disk.is_powered_off();
+            process.lost_power = matches!(ending, Ending::PowerCut | Ending::Unplugged)
+                || self.disk.is_powered_off();
             (broker.kill(), std::mem::take(&mut process.tasks))
         };
         note!(sim.trace, "b{} ends: {ending:?}", self.id);
@@ -323,7 +337,9 @@ impl Host {
             if rng.percent(30) { CrashPlan::DropUnsynced } else { CrashPlan::Torn(rng.number()) }
         };
         if let Err(error) = self.disk.restart(plan) {
-            sim.history().broken.push(format!("the disk of broker {} does not come back: {error}", self.id));
+            sim.history()
+                .broken
+                .push(format!("the disk of broker {} does not come back: {error}", self.id));
         }
     }
 
@@ -416,9 +432,16 @@ async fn run_membership(
     }
 }
 
-/// Each listener has its own acceptor, as in a real broker. A client that waits for max.connections must not delay the controller.
-async fn accept(sim: Arc<Sim>, id: i32, entry: RequestEntry, mut arrivals: UnboundedReceiver<Accepted>) {
-    let [(to_internal, internal), (to_clients, clients)] = [unbounded_channel(), unbounded_channel()];
+/// Each listener has its own acceptor, as in a real broker. A client that waits for max.connections
+/// must not delay the controller.
+async fn accept(
+    sim: Arc<Sim>,
+    id: i32,
+    entry: RequestEntry,
+    mut arrivals: UnboundedReceiver<Accepted>,
+) {
+    let [(to_internal, internal), (to_clients, clients)] =
+        [unbounded_channel(), unbounded_channel()];
     let sorting = async move {
         while let Some(arrival) = arrivals.recv().await {
             let backlog = if arrival.port == INTERNAL_PORT { &to_internal } else { &to_clients };
@@ -446,7 +469,9 @@ async fn accept_in_order(
         };
         let listener = if port == INTERNAL_PORT { INTERNAL } else { CLIENTS };
         let tap = Box::new(ConnectionTap { sim: Arc::clone(sim), id, peer });
-        entry.accept(listener, (Box::new(stream), SocketAddr::from((ip, 1))), tap, &mut connections).await;
+        entry
+            .accept(listener, (Box::new(stream), SocketAddr::from((ip, 1))), tap, &mut connections)
+            .await;
     }
 }
 
@@ -462,11 +487,13 @@ impl RequestTap for ConnectionTap {
         Box::pin(async move {
             let (sim, id, peer) = (&self.sim, self.id, self.peer);
             let is_metadata = request.starts_with(&(ApiKey::UpdateMetadata as i16).to_be_bytes());
-            let staleness = || sim.host(id).filter(|_| is_metadata).and_then(|host| *host.staleness.lock());
+            let staleness =
+                || sim.host(id).filter(|_| is_metadata).and_then(|host| *host.staleness.lock());
             while staleness() == Some(Staleness::Late) {
                 sleep(WATCH_DELAY).await;
             }
-            let request = if staleness().is_some() { Defect::LostMetadata.spoil(request) } else { request };
+            let request =
+                if staleness().is_some() { Defect::LostMetadata.spoil(request) } else { request };
             let seen = if sim.trace.is_on() { tap::request(&request) } else { None };
             let response_tap = seen.map(|(seen, summary)| -> ResponseTap {
                 note!(sim.trace, "{peer} -> b{id} {summary}");

@@ -10,7 +10,8 @@ use milena_storage::LogReader;
 
 use super::{Sim, Trigger, client_clock_ms};
 use crate::history::{
-    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, UnderReplicatedCommit, Watermark,
+    ArchivedLog, Excuse, ForgottenProducer, History, Leader, Loss, Removal, UnderReplicatedCommit,
+    Watermark,
 };
 use crate::note;
 use crate::plan::TOPIC;
@@ -42,12 +43,14 @@ impl Observer {
         let start_count = sim.host(broker).map_or(0, |host| host.start_count());
         let replicas = self.0.entry((view.topic_id, view.partition)).or_default();
         let known = replicas.get(&broker);
-        let before = known.filter(|known| known.start_count == start_count).map(|known| known.view.clone());
+        let before =
+            known.filter(|known| known.start_count == start_count).map(|known| known.view.clone());
         if before.as_ref() == Some(view) {
             return;
         }
         let history = &mut *sim.history();
-        let has_new_start = known.is_none_or(|known| known.view.log_start_offset != view.log_start_offset);
+        let has_new_start =
+            known.is_none_or(|known| known.view.log_start_offset != view.log_start_offset);
         let replica = Replica {
             view: view.clone(),
             start_count,
@@ -63,16 +66,19 @@ impl Observer {
             || history.cluster.configs_of(&view.topic).any(|config| config.cleanup_policy.compact);
         let retention_ms =
             history.cluster.configs_of(&view.topic).map(|config| config.delete_retention_ms).min();
-        let keeps_tombstones =
-            !history.cluster.may_pass(retention_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())));
+        let keeps_tombstones = !history
+            .cluster
+            .may_pass(retention_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())));
         let archived = history.archive.log_mut(&view.topic, view.topic_id, view.partition);
         if is_compacted {
             archived.compactable.get_or_insert_default();
-            let has_lagged = before.as_ref().map_or(view.log_end_offset, |before| before.log_end_offset)
-                < archived.end_offset;
+            let has_lagged =
+                before.as_ref().map_or(view.log_end_offset, |before| before.log_end_offset)
+                    < archived.end_offset;
             archived.may_miss_tombstones |= has_lagged && !keeps_tombstones;
         }
-        // Record the removal now, with the current size of the log, because a later crash may shrink the log.
+        // Record the removal now, with the current size of the log, because a later crash may
+        // shrink the log.
         if has_new_start {
             change.note_removal(archived);
         }
@@ -82,9 +88,10 @@ impl Observer {
     }
 }
 
-/// Handles a leader's report that it does not know a producer. The checkers tolerate the resulting duplicates only if the producer has
-/// written to this partition before, and the leader had a valid reason to drop its state. A leader that forgets a producer without a cause
-/// has a bug, and the duplicates that follow must fail the seed.
+/// Handles a leader's report that it does not know a producer. The checkers tolerate the resulting
+/// duplicates only if the producer has written to this partition before, and the leader had a valid
+/// reason to drop its state. A leader that forgets a producer without a cause has a bug, and the
+/// duplicates that follow must fail the seed.
 pub(super) fn note_forgotten_producer(
     sim: &Sim,
     view: &ReplicaView,
@@ -95,8 +102,12 @@ pub(super) fn note_forgotten_producer(
     let ReplicaView { ref topic, topic_id, partition, leader, log_end_offset: offset, .. } = *view;
     let (at, producer_id) = (sim.now(), batch.producer_id);
     let is_own = |header: &&BatchHeader| header.producer_id == producer_id;
-    let own: Vec<_> =
-        history.archive.batches(topic_id, partition).map(RecordBatch::header).filter(is_own).collect();
+    let own: Vec<_> = history
+        .archive
+        .batches(topic_id, partition)
+        .map(RecordBatch::header)
+        .filter(is_own)
+        .collect();
     let is_original = |header: &&BatchHeader| {
         (header.producer_epoch, header.base_sequence) == (batch.producer_epoch, batch.base_sequence)
     };
@@ -108,9 +119,11 @@ pub(super) fn note_forgotten_producer(
     let now_ms = client_clock_ms(at + history.cluster.clock_skew_max);
     let expiration_ms =
         history.cluster.producer_id_expiration.map_or(i64::MAX, |time| time.as_millis() as i64);
-    let is_removed =
-        |header: &&BatchHeader| history.may_be_removed(topic_id, partition, header.last_offset(), at);
-    // The archive lacks batches above the high watermark. If `batch` is a retry of such a batch, it has the same timestamps, so use those.
+    let is_removed = |header: &&BatchHeader| {
+        history.may_be_removed(topic_id, partition, header.last_offset(), at)
+    };
+    // The archive lacks batches above the high watermark. If `batch` is a retry of such a batch, it
+    // has the same timestamps, so use those.
     let uncommitted = (view.high_watermark < offset).then_some(batch);
     let mut candidates = forgotten.iter().copied().chain(uncommitted);
     let cause = if candidates.any(|header| now_ms - header.max_timestamp >= expiration_ms) {
@@ -120,23 +133,32 @@ pub(super) fn note_forgotten_producer(
     } else {
         return;
     };
-    note!(sim.trace, "b{leader} has forgotten producer {producer_id} in {topic}-{partition}: {cause:?}");
+    note!(
+        sim.trace,
+        "b{leader} has forgotten producer {producer_id} in {topic}-{partition}: {cause:?}"
+    );
     let log = history.archive.log_mut(topic, topic_id, partition);
     log.forgotten_producers.push(ForgottenProducer { at, producer_id, offset, cause });
 }
 
 impl Change<'_> {
     fn note_leader(&self, before: Option<&ReplicaView>, start_count: u32, history: &mut History) {
-        let ReplicaView { ref topic, topic_id, partition, leads, leader_epoch, high_watermark, .. } =
-            *self.view;
+        let ReplicaView {
+            ref topic, topic_id, partition, leads, leader_epoch, high_watermark, ..
+        } = *self.view;
         let (at, broker) = (self.sim.now(), self.broker);
-        let is_new_role =
-            before.is_none_or(|before| (before.leads, before.leader_epoch) != (leads, leader_epoch));
+        let is_new_role = before
+            .is_none_or(|before| (before.leads, before.leader_epoch) != (leads, leader_epoch));
         if is_new_role {
             note!(
                 self.sim.trace,
-                "b{broker} {} {topic}-{partition} in epoch {leader_epoch}, log {}..{}, high watermark {high_watermark}",
-                if leads { "leads".to_owned() } else { format!("follows b{} in", self.view.leader) },
+                "b{broker} {} {topic}-{partition} in epoch {leader_epoch}, log {}..{}, high \
+                 watermark {high_watermark}",
+                if leads {
+                    "leads".to_owned()
+                } else {
+                    format!("follows b{} in", self.view.leader)
+                },
                 self.view.log_start_offset,
                 self.view.log_end_offset,
             );
@@ -153,7 +175,9 @@ impl Change<'_> {
             self.sim.trigger(Trigger::Election, broker);
             history.leaders.push(Leader { at, topic_id, partition, leader_epoch, broker });
         }
-        if leads && (is_new_role || before.is_some_and(|before| before.high_watermark != high_watermark)) {
+        if leads
+            && (is_new_role || before.is_some_and(|before| before.high_watermark != high_watermark))
+        {
             let offset = high_watermark;
             history.watermarks.push(Watermark {
                 at,
@@ -172,14 +196,26 @@ impl Change<'_> {
         let (at, broker) = (self.sim.now(), self.broker);
         if start_offset > archived.removals.last().map_or(0, |last| last.start_offset) {
             note!(self.sim.trace, "b{broker} starts {topic}-{partition} at {start_offset}");
-            archived.removals.push(Removal { at, broker, start_offset, remaining_bytes: self.log.size() });
+            archived.removals.push(Removal {
+                at,
+                broker,
+                start_offset,
+                remaining_bytes: self.log.size(),
+            });
         }
     }
 
-    /// Archives what a leader has newly committed. `before` is its previous state, or `None` if it has just become the leader.
+    /// Archives what a leader has newly committed. `before` is its previous state, or `None` if it
+    /// has just become the leader.
     ///
-    /// A deposed leader may still advance its high watermark, over records that its successor had already fetched. Those count too.
-    fn note_commits(&self, before: Option<ReplicaView>, replicas: &Replicas, archived: &mut ArchivedLog) {
+    /// A deposed leader may still advance its high watermark, over records that its successor had
+    /// already fetched. Those count too.
+    fn note_commits(
+        &self,
+        before: Option<ReplicaView>,
+        replicas: &Replicas,
+        archived: &mut ArchivedLog,
+    ) {
         let ReplicaView { high_watermark, leader_epoch, .. } = *self.view;
         // Another broker may have led in between, without this one noticing.
         let is_new_leader = before.is_none_or(|before| before.leader_epoch != leader_epoch);
@@ -215,11 +251,12 @@ impl Change<'_> {
         let state = self.sim.registry.cluster_state();
         let assigned = state.topics.get(topic).filter(|topic| topic.id == topic_id);
         let Some(assigned) = assigned.and_then(|topic| topic.partition(partition)) else { return };
-        // A deposed leader's ISR may differ from the controller's. And a high watermark that has only jumped to a new log start offset
-        // commits no record.
+        // A deposed leader's ISR may differ from the controller's. And a high watermark that has
+        // only jumped to a new log start offset commits no record.
         if assigned.leader_epoch == self.view.leader_epoch && offset > self.view.log_start_offset {
             let copies = replicas.values().filter(|replica| replica.longest >= offset).count();
-            let min_in_sync = usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
+            let min_in_sync =
+                usize::try_from(self.sim.log_config(topic).min_insync_replicas).unwrap_or(0);
             let required = min_in_sync.min(assigned.original_replicas().len());
             if copies < required {
                 archived.thin_commits.push(UnderReplicatedCommit {
@@ -235,14 +272,19 @@ impl Change<'_> {
     /// The replica's batches that start in this range, as far as it has them.
     fn read(&self, from: i64, to: i64) -> Vec<RecordBatch> {
         let (mut offset, mut batches) = (from.max(self.view.log_start_offset), Vec::new());
-        while let Some(read) =
-            self.log.read(offset, usize::MAX, to, true).ok().filter(|read| read.next_offset > offset)
+        while let Some(read) = self
+            .log
+            .read(offset, usize::MAX, to, true)
+            .ok()
+            .filter(|read| read.next_offset > offset)
         {
             offset = read.next_offset;
             batches.extend(RecordBatches::new(read.records).flatten());
         }
         // DeleteRecords may move the log start offset into the middle of a batch.
-        batches.retain(|batch| batch.header().base_offset >= from || from <= self.view.log_start_offset);
+        batches.retain(|batch| {
+            batch.header().base_offset >= from || from <= self.view.log_start_offset
+        });
         batches
     }
 }

@@ -1,4 +1,5 @@
-//! Faults that hit a coordinator or a leader during a chosen request of a transaction. Random times would rarely hit these.
+//! Faults that hit a coordinator or a leader during a chosen request of a transaction. Random times
+//! would rarely hit these.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,9 +38,13 @@ const REQUESTS: [(ApiKey, u64); 6] = [
 pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
     let mut active_faults = JoinSet::new();
     loop {
-        let apis: Vec<_> =
-            REQUESTS.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(api, _)| *api).collect();
-        let Ok((Trigger::Request(_, api), asked)) = timeout_at(until, sim.next_request(None, &apis)).await
+        let apis: Vec<_> = REQUESTS
+            .iter()
+            .filter(|(_, percent)| rng.percent(*percent))
+            .map(|(api, _)| *api)
+            .collect();
+        let Ok((Trigger::Request(_, api), asked)) =
+            timeout_at(until, sim.next_request(None, &apis)).await
         else {
             break;
         };
@@ -55,30 +60,39 @@ pub(crate) async fn inject(sim: &Arc<Sim>, mut rng: SimRng, until: Instant) {
         active_faults.spawn(random_failure(broker, &mut rng).inject(Arc::clone(sim), lasts));
         if is_coordinator
             && rng.one_in(6)
-            && let Ok(broker) =
-                timeout_at(Instant::now() + secs(2), next_coordinator(sim, TRANSACTIONS_TOPIC, broker)).await
+            && let Ok(broker) = timeout_at(
+                Instant::now() + secs(2),
+                next_coordinator(sim, TRANSACTIONS_TOPIC, broker),
+            )
+            .await
         {
             sim.visit("transactions: the coordinator failed while loading");
-            active_faults.spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
+            active_faults
+                .spawn(Fault::Kill { broker, is_abrupt: true }.inject(Arc::clone(sim), lasts));
         }
         sleep(lasts).await;
     }
     while active_faults.join_next().await.is_some() {}
 }
 
-/// Lets the broker handle the request, and breaks the connections before a processor has the response.
+/// Lets the broker handle the request, and breaks the connections before a processor has the
+/// response.
 async fn lose_responses(sim: &Sim, api: ApiKey, broker: i32) {
     note!(sim.trace, "fault: the response of b{broker} to {api} is lost");
     sim.visit(&format!("transactions: a response to {} was lost", api.name()));
-    let links: Vec<_> =
-        sim.client_machines().into_iter().map(|client| (MachineId::Broker(broker), client)).collect();
+    let links: Vec<_> = sim
+        .client_machines()
+        .into_iter()
+        .map(|client| (MachineId::Broker(broker), client))
+        .collect();
     blocked(sim, links.clone(), ms(200)).await;
     for (broker, client) in links {
         sim.network.break_all(client, broker);
     }
 }
 
-/// Notes the states of the transactions when a broker fails. Returns whether it is their coordinator.
+/// Notes the states of the transactions when a broker fails. Returns whether it is their
+/// coordinator.
 fn note_states(sim: &Sim, broker: i32) -> bool {
     let state = sim.registry.cluster_state();
     let Some(coordinator) =

@@ -1,7 +1,8 @@
-//! Transactions: writers fill a ledger, processors copy it and the topic exactly once, and an auditor reads with read_committed.
+//! Transactions: writers fill a ledger, processors copy it and the topic exactly once, and an
+//! auditor reads with read_committed.
 //!
-//! Start with `processor.rs` and `writer.rs`, the programs. The supervisor lets their processes fail, and `broker_faults.rs` hits a
-//! coordinator or a leader during a chosen request.
+//! Start with `processor.rs` and `writer.rs`, the programs. The supervisor lets their processes
+//! fail, and `broker_faults.rs` hits a coordinator or a leader during a chosen request.
 
 pub(crate) mod broker_faults;
 mod processor;
@@ -17,7 +18,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::checkers::exactly_once;
 use crate::operator::{offsets, topics};
-use crate::plan::{LEDGER, OUTPUT, OWN_PARTITIONS, PROCESSOR_GROUP, ProgramPlan, RENEWAL_INTERVAL, secs};
+use crate::plan::{
+    LEDGER, OUTPUT, OWN_PARTITIONS, PROCESSOR_GROUP, ProgramPlan, RENEWAL_INTERVAL, secs,
+};
 use crate::sim::Sim;
 use crate::supervisor::supervise;
 
@@ -41,10 +44,19 @@ pub(crate) async fn create_topics(sim: &Sim, until: Instant) -> bool {
 /// Starts the programs. Their faults end at `until`.
 pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     let Some(plan) = &sim.plan.transactions else { return };
-    sim.visit(&format!("transactions: version {}", plan.broker.get("transaction.version").unwrap_or("2")));
+    sim.visit(&format!(
+        "transactions: version {}",
+        plan.broker.get("transaction.version").unwrap_or("2")
+    ));
     let mut machines = sim.plan.member_ids();
     for (program, machine) in plan.processors.iter().zip(&mut machines) {
-        tasks.spawn(supervise(Arc::clone(sim), machine, program.clone(), until, processor::process));
+        tasks.spawn(supervise(
+            Arc::clone(sim),
+            machine,
+            program.clone(),
+            until,
+            processor::process,
+        ));
     }
     for (program, machine) in plan.writers.iter().zip(&mut machines) {
         sim.history().transactions.writers.push(machine);
@@ -55,13 +67,16 @@ pub(crate) fn start(sim: &Arc<Sim>, tasks: &mut JoinSet<()>, until: Instant) {
     }
 }
 
-/// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets must still exist (behaviour
-/// transactions_82).
+/// Lets the processors idle for longer than offsets are kept, and then restarts them. Their offsets
+/// must still exist (behaviour transactions_82).
 pub(crate) async fn pass_quiet_night(sim: &Sim) {
-    let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else { return };
+    let Some(plan) = sim.plan.transactions.as_ref().filter(|plan| plan.has_quiet_night) else {
+        return;
+    };
     let renews = |plan: &ProgramPlan| {
         // A renewal is a transaction, so it needs a timeout that allows a few round trips.
-        let has_time = plan.producer.number("transaction.timeout.ms").is_none_or(|timeout| timeout >= 1_000);
+        let has_time =
+            plan.producer.number("transaction.timeout.ms").is_none_or(|timeout| timeout >= 1_000);
         has_time && !plan.is_extreme() && !processor::sends_offsets_by_hand(sim, plan)
     };
     if !plan.processors.iter().all(renews) || !wait_for_end(sim).await {
@@ -76,7 +91,8 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
     let machines: Vec<_> = sim.plan.member_ids().take(plan.processors.len()).collect();
     let is_undisturbed =
         sim.history().instances.iter().filter(|of| machines.contains(&of.machine)).all(|of| {
-            of.ended_at.is_none_or(|at| at < evening) && of.errors.iter().all(|error| error.at < evening)
+            of.ended_at.is_none_or(|at| at < evening)
+                && of.errors.iter().all(|error| error.at < evening)
         });
     // A coordinator deletes offsets of subscribed topics only while the group is empty.
     sim.history().transactions.stopped_until = sim.now() + DEPLOYMENT;
@@ -87,11 +103,13 @@ pub(crate) async fn pass_quiet_night(sim: &Sim) {
         let mut history = sim.history();
         // The next consumer cannot use an offset that retention has passed, so nothing renews it.
         let is_in_log = |(topic, index): &(String, i32), offset: i64| {
-            offset >= history.log_start_offset(history.archive.topic_id(topic), *index, Duration::MAX)
+            offset
+                >= history.log_start_offset(history.archive.topic_id(topic), *index, Duration::MAX)
         };
-        let expired = before.iter().find(|(at, offset)| !after.contains_key(at) && is_in_log(at, **offset));
-        let violation =
-            expired.map(|of| format!("offset expired: {of:?}, after a short stop of its processor"));
+        let expired =
+            before.iter().find(|(at, offset)| !after.contains_key(at) && is_in_log(at, **offset));
+        let violation = expired
+            .map(|of| format!("offset expired: {of:?}, after a short stop of its processor"));
         history.broken.extend(violation);
     }
 }

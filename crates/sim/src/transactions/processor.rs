@@ -1,4 +1,5 @@
-//! The program that consumes, transforms and produces: with a `TransactSession`, or with offsets that it sends by hand.
+//! The program that consumes, transforms and produces: with a `TransactSession`, or with offsets
+//! that it sends by hand.
 
 use std::sync::Arc;
 
@@ -15,12 +16,14 @@ use crate::supervisor::Program;
 
 /// Writes one result for each record of the input and of the ledger.
 pub(super) async fn process(program: Arc<Program>) -> Result<()> {
-    let mut consumer = GroupConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
+    let mut consumer =
+        GroupConsumer::from_properties(program.properties(&program.plan.consumer)).build()?;
     consumer.subscribe([TOPIC, LEDGER])?;
     if sends_offsets_by_hand(&program.sim, &program.plan) {
         let result = writer::run(&program, Some(&mut consumer)).await;
         let timeout = program.close_timeout();
-        return result.and(program.call("close", timeout, consumer.close(timeout)).await.unwrap_or(Ok(())));
+        return result
+            .and(program.call("close", timeout, consumer.close(timeout)).await.unwrap_or(Ok(())));
     }
     let Some(producer) = writer::build_producer(&program).await? else { return Ok(()) };
     let mut session = TransactSession::new(consumer, producer)?;
@@ -77,8 +80,8 @@ async fn handle_batch<'a>(
         attempt.send(Sink::Batch(&batch), OUTPUT, Some(InputId::of(&record))).await?;
     }
     program.work().await;
-    // These are calls that a program would make out of habit from a plain consumer loop. They must not separate the offsets from the
-    // results.
+    // These are calls that a program would make out of habit from a plain consumer loop. They must
+    // not separate the offsets from the results.
     if program.has("rewinds-in-a-batch") {
         let _refused = control.rewind();
     }

@@ -1,4 +1,5 @@
-//! A consumer with read_committed. It reads the ledger and the output again and again, sometimes starting in the middle of a transaction.
+//! A consumer with read_committed. It reads the ledger and the output again and again, sometimes
+//! starting in the middle of a transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +14,16 @@ use crate::sim::Phase;
 use crate::supervisor::Program;
 
 pub(super) async fn read(program: Arc<Program>) -> Result<()> {
-    let mut consumer = Consumer::from_properties(program.properties(&program.plan.consumer)).build()?;
-    let partitions =
-        || [LEDGER, OUTPUT].into_iter().flat_map(|topic| (0..OWN_PARTITIONS).map(move |id| (topic, id)));
-    consumer.assign(partitions().map(|(topic, id)| (TopicPartition::new(topic, id), StartAt::Beginning)))?;
+    let mut consumer =
+        Consumer::from_properties(program.properties(&program.plan.consumer)).build()?;
+    let partitions = || {
+        [LEDGER, OUTPUT]
+            .into_iter()
+            .flat_map(|topic| (0..OWN_PARTITIONS).map(move |id| (topic, id)))
+    };
+    consumer.assign(
+        partitions().map(|(topic, id)| (TopicPartition::new(topic, id), StartAt::Beginning)),
+    )?;
     let mut passes: BTreeMap<_, _> =
         partitions().map(|partition| (partition, begin_pass(&program, partition, 0))).collect();
     let mut seek_at = Instant::now();
@@ -30,14 +37,22 @@ pub(super) async fn read(program: Arc<Program>) -> Result<()> {
             }
             Some(Err(error)) => program.tolerate(error).await?,
         }
-        if program.sim.phase() > Phase::Running || Instant::now() < seek_at || !program.has("reads-again") {
+        if program.sim.phase() > Phase::Running
+            || Instant::now() < seek_at
+            || !program.has("reads-again")
+        {
             continue;
         }
         seek_at = Instant::now() + program.rng().time(ms(1), ms(700));
         for (partition @ (topic, id), pass) in &mut passes {
             let (reached, _) = program.sim.history().transactions.passes[*pass].reached;
-            let from = if program.rng().one_in(3) { program.rng().below(reached.unsigned_abs()) } else { 0 };
-            let start = if from == 0 { StartAt::Beginning } else { StartAt::Offset(from.cast_signed()) };
+            let from = if program.rng().one_in(3) {
+                program.rng().below(reached.unsigned_abs())
+            } else {
+                0
+            };
+            let start =
+                if from == 0 { StartAt::Beginning } else { StartAt::Offset(from.cast_signed()) };
             consumer.control().seek(&TopicPartition::new(*topic, *id), start)?;
             *pass = begin_pass(&program, *partition, from.cast_signed());
         }
@@ -62,7 +77,9 @@ fn begin_pass(program: &Program, (topic, partition): (&'static str, i32), from: 
 
 fn note_records(program: &Program, pass: usize, records: &ConsumerRecords) -> Result<()> {
     let at = program.sim.now();
-    let reads = records.iter().map(|record| record.map(|read| CommittedRead { at, id: InputId::of(&read) }));
+    let reads = records
+        .iter()
+        .map(|record| record.map(|read| CommittedRead { at, id: InputId::of(&read) }));
     let reads = reads.collect::<Result<Vec<_>>>()?;
     let ConsumerRecords { topic, partition, next_offset, .. } = records;
     program.note(format_args!(

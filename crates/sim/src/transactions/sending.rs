@@ -7,8 +7,8 @@ use milena::producer::{TransactBatch, Transaction};
 use milena::{Delivery, Record, Result};
 
 use crate::history::{
-    Failure, InputId, Outcome, OutputRecord, Queued, RecordId, SendOutcome, Sent, TransactionAttempt,
-    content_hash,
+    Failure, InputId, Outcome, OutputRecord, Queued, RecordId, SendOutcome, Sent,
+    TransactionAttempt, content_hash,
 };
 use crate::plan::{OWN_BATCH_BYTES_MAX, TransactionPlan, ms};
 use crate::process;
@@ -60,8 +60,11 @@ impl<'a> Attempt<'a> {
     }
 
     pub(super) fn note_result(self, is_committed: bool) {
-        let result =
-            if is_committed { "transactions: one was committed" } else { "transactions: one was aborted" };
+        let result = if is_committed {
+            "transactions: one was committed"
+        } else {
+            "transactions: one was aborted"
+        };
         self.program.note(format_args!("{result}: {}", self.index));
         self.program.sim.visit(result);
         let mut before = None;
@@ -87,28 +90,46 @@ impl<'a> Attempt<'a> {
             let machine = program.sim.history().instances[program.instance].machine;
             let id = RecordId { producer: machine, number: index as u64 };
             let (key, value) = self.content(id);
-            let digest = content_hash(key.as_deref().map(str::as_bytes), Some(value.as_bytes()), []);
-            let output =
-                OutputRecord { attempt: self.index, topic, input, digest, outcome: SendOutcome::Dropped };
+            let digest =
+                content_hash(key.as_deref().map(str::as_bytes), Some(value.as_bytes()), []);
+            let output = OutputRecord {
+                attempt: self.index,
+                topic,
+                input,
+                digest,
+                outcome: SendOutcome::Dropped,
+            };
             program.sim.history().transactions.records.push(output);
-            program.sim.history().sent.insert(id, Sent { at: program.sim.now(), ..Sent::default() });
+            program
+                .sim
+                .history()
+                .sent
+                .insert(id, Sent { at: program.sim.now(), ..Sent::default() });
             let mut record = Record::to(topic).maybe_key(key.as_ref()).value(&value);
             if program.makes_mistake("records-fail", 60) {
                 record.partition = Some(99);
             }
             let send = async {
                 match sink {
-                    Sink::Transaction(transaction) => transaction.send_with_delivery(record).await.map(Some),
+                    Sink::Transaction(transaction) => {
+                        transaction.send_with_delivery(record).await.map(Some)
+                    }
                     Sink::Batch(batch) => batch.send(record).await.map(|()| None),
                 }
             };
             // A missing partition is waited for until max.block.ms.
-            let Some(result) = program.call("send", program.plan.max_block(), send).await else { continue };
-            program.note(format_args!("sends record {index} for {input:?}: {:?}", result.as_ref().err()));
+            let Some(result) = program.call("send", program.plan.max_block(), send).await else {
+                continue;
+            };
+            program.note(format_args!(
+                "sends record {index} for {input:?}: {:?}",
+                result.as_ref().err()
+            ));
             let outcome = if result.is_ok() { SendOutcome::Queued } else { SendOutcome::Failed };
             program.sim.history().transactions.records[index].outcome = outcome;
             let delivery = result?;
-            let queued = Queued { at: program.sim.now(), client: program.instance as u32, order: id.number };
+            let queued =
+                Queued { at: program.sim.now(), client: program.instance as u32, order: id.number };
             program.sim.history().sent.entry(id).or_default().queued = Some(queued);
             if let Some(delivery) = delivery.filter(|_| program.has("deliveries-in-second-task")) {
                 process::spawn(note_delivery(Arc::clone(program), id, delivery));
@@ -120,7 +141,8 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Returns the key and the value of a record. A few are too large for their topic, or lack the key that compaction needs.
+    /// Returns the key and the value of a record. A few are too large for their topic, or lack the
+    /// key that compaction needs.
     fn content(self, id: RecordId) -> (Option<String>, String) {
         let program = self.program;
         let size = if program.makes_mistake("records-fail", 60) {
@@ -128,9 +150,13 @@ impl<'a> Attempt<'a> {
         } else {
             program.rng().index(40)
         };
-        let needs_key = program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
-        let has_key =
-            if needs_key { !program.makes_mistake("records-fail", 60) } else { program.rng().percent(60) };
+        let needs_key =
+            program.sim.plan.transactions.as_ref().is_some_and(TransactionPlan::is_compacted);
+        let has_key = if needs_key {
+            !program.makes_mistake("records-fail", 60)
+        } else {
+            program.rng().percent(60)
+        };
         (has_key.then(|| format!("key-{}", id.number % 23)), format!("{id}{}", "x".repeat(size)))
     }
 }

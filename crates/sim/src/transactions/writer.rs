@@ -1,4 +1,5 @@
-//! Programs with a plain transactional producer: a writer of the ledger, and a processor that sends its offsets by hand.
+//! Programs with a plain transactional producer: a writer of the ledger, and a processor that sends
+//! its offsets by hand.
 
 use std::sync::Arc;
 
@@ -16,14 +17,17 @@ pub(super) async fn write(program: Arc<Program>) -> Result<()> {
     run(&program, None).await
 }
 
-/// Builds the producer. With two phases, it ends the transaction that an earlier instance has prepared.
+/// Builds the producer. With two phases, it ends the transaction that an earlier instance has
+/// prepared.
 pub(super) async fn build_producer(program: &Program) -> Result<Option<TransactionalProducer>> {
     let (sim, limit) = (&program.sim, program.plan.max_block());
-    let mut builder = TransactionalProducer::from_properties(program.properties(&program.plan.producer));
+    let mut builder =
+        TransactionalProducer::from_properties(program.properties(&program.plan.producer));
     if has_two_phases(program) {
         builder = builder.keep_prepared();
     }
-    let Some(mut producer) = program.call("build", limit, builder.build()).await.transpose()? else {
+    let Some(mut producer) = program.call("build", limit, builder.build()).await.transpose()?
+    else {
         return Ok(None);
     };
     sim.history().instances[program.instance].initialized_at = Some(sim.now());
@@ -45,12 +49,18 @@ fn has_two_phases(program: &Program) -> bool {
 }
 
 /// Runs transactions. With a consumer, each one has the results and the offsets of a poll.
-pub(super) async fn run(program: &Arc<Program>, mut consumer: Option<&mut GroupConsumer>) -> Result<()> {
+pub(super) async fn run(
+    program: &Arc<Program>,
+    mut consumer: Option<&mut GroupConsumer>,
+) -> Result<()> {
     let Some(mut producer) = build_producer(program).await? else { return Ok(()) };
     // The transaction that was dropped during its commit. `begin` and `close` report its result.
     let mut committing: Option<Attempt<'_>> = None;
     while !program.is_stopping() {
-        let mut transaction = match program.call("begin", program.plan.max_block(), producer.begin()).await {
+        let mut transaction = match program
+            .call("begin", program.plan.max_block(), producer.begin())
+            .await
+        {
             None => continue,
             Some(Ok(transaction)) => transaction,
             Some(Err(error)) => {
@@ -86,14 +96,18 @@ pub(super) async fn run(program: &Arc<Program>, mut consumer: Option<&mut GroupC
             }
         }
         if consumer.is_none() {
-            program.pause(if program.sim.phase() == Phase::Running { ms(600) } else { ms(3_000) }).await;
+            program
+                .pause(if program.sim.phase() == Phase::Running { ms(600) } else { ms(3_000) })
+                .await;
         }
     }
     let timeout = program.close_timeout();
     let closed = program.call("close", timeout, producer.close(timeout)).await;
     match (committing, &closed) {
         (Some(attempt), Some(Ok(()))) => attempt.note_result(true),
-        (Some(attempt), Some(Err(error))) if error.kind() == ErrorKind::Aborted => attempt.note_result(false),
+        (Some(attempt), Some(Err(error))) if error.kind() == ErrorKind::Aborted => {
+            attempt.note_result(false)
+        }
         _ => {}
     }
     closed.unwrap_or(Ok(()))
@@ -112,7 +126,8 @@ async fn write_entries<'a>(
         }
         Ok(())
     };
-    let (entries, copies): (Result<()>, Result<()>) = tokio::join!(biased; send_to(LEDGER), send_to(OUTPUT));
+    let (entries, copies): (Result<()>, Result<()>) =
+        tokio::join!(biased; send_to(LEDGER), send_to(OUTPUT));
     program.work().await;
     (attempt, entries.and(copies))
 }
@@ -133,19 +148,28 @@ async fn process_poll<'a>(
     let attempt = Attempt::begin(program);
     let sent = async {
         for record in &records {
-            attempt.send(Sink::Transaction(transaction), OUTPUT, Some(InputId::of(&record?))).await?;
+            attempt
+                .send(Sink::Transaction(transaction), OUTPUT, Some(InputId::of(&record?)))
+                .await?;
         }
         program.work().await;
         attempt.note_positions(&consumer.control());
         let limit = program.plan.max_block();
         // The offsets of a dropped call are still sent, and the commit fails if they do.
-        program.call("send_offsets", limit, transaction.send_offsets(consumer)).await.unwrap_or(Ok(()))
+        program
+            .call("send_offsets", limit, transaction.send_offsets(consumer))
+            .await
+            .unwrap_or(Ok(()))
     };
     Ok(Some((attempt, sent.await)))
 }
 
 /// Aborts with a call, or by dropping the transaction.
-async fn abort(program: &Program, mut transaction: Transaction<'_>, attempt: Attempt<'_>) -> Result<()> {
+async fn abort(
+    program: &Program,
+    mut transaction: Transaction<'_>,
+    attempt: Attempt<'_>,
+) -> Result<()> {
     attempt.note_result(false);
     if program.rng().one_in(2) {
         return Ok(());
@@ -156,7 +180,8 @@ async fn abort(program: &Program, mut transaction: Transaction<'_>, attempt: Att
     }
 }
 
-/// Returns whether the transaction is committed. None if the program has dropped it while the commit continues.
+/// Returns whether the transaction is committed. None if the program has dropped it while the
+/// commit continues.
 async fn commit(
     program: &Program,
     mut transaction: Transaction<'_>,
@@ -216,5 +241,7 @@ fn decide(program: &Program, prepared: PreparedTransaction) -> bool {
 /// The program's database accepts only its newest instance.
 fn is_newest(program: &Program) -> bool {
     let instances = &program.sim.history().instances;
-    instances[program.instance + 1..].iter().all(|later| later.machine != instances[program.instance].machine)
+    instances[program.instance + 1..]
+        .iter()
+        .all(|later| later.machine != instances[program.instance].machine)
 }

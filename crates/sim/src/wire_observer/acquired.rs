@@ -16,7 +16,8 @@ pub(super) struct PendingShareFetch {
     at: Duration,
     /// Its index in `ShareHistory::fetches`.
     index: usize,
-    /// The partitions that the broker led at that time, and whether it knew their newest leader epoch.
+    /// The partitions that the broker led at that time, and whether it knew their newest leader
+    /// epoch.
     led: Vec<((Uuid, i32), bool)>,
 }
 
@@ -26,7 +27,13 @@ impl PendingShareFetch {
             for data in &topic.partitions {
                 for batch in &data.acknowledgement_batches {
                     let first = (topic.topic_id, data.partition_index, batch.first_offset);
-                    note_acknowledgements(sim, client, first, batch.last_offset, &batch.acknowledge_types);
+                    note_acknowledgements(
+                        sim,
+                        client,
+                        first,
+                        batch.last_offset,
+                        &batch.acknowledge_types,
+                    );
                 }
             }
         }
@@ -34,7 +41,8 @@ impl PendingShareFetch {
         let replicas = sim.host(broker).into_iter().flat_map(|host| host.replicas());
         let led = replicas.filter(|view| view.leads).map(|view| {
             let topic = state.topics.get(&view.topic).filter(|topic| topic.id == view.topic_id);
-            let newest = topic.and_then(|topic| Some(topic.partition(view.partition)?.leader_epoch));
+            let newest =
+                topic.and_then(|topic| Some(topic.partition(view.partition)?.leader_epoch));
             ((view.topic_id, view.partition), newest == Some(view.leader_epoch))
         });
         let (at, led) = (sim.now(), led.collect::<Vec<_>>());
@@ -58,21 +66,25 @@ impl PendingShareFetch {
         for topic in &response.responses {
             for data in &topic.partitions {
                 let partition = data.partition_index;
-                let fetched_at = self.led.contains(&((topic.topic_id, partition), true)).then_some(self.at);
+                let fetched_at =
+                    self.led.contains(&((topic.topic_id, partition), true)).then_some(self.at);
                 let batches = RecordBatches::new(data.records.clone()).flatten();
                 for batch in batches.filter(|batch| !batch.header().attributes.is_control()) {
                     for read in batch.records(MAX_INFLATED).into_iter().flatten().flatten() {
                         let mut ranges = data.acquired_records.iter();
-                        let Some(range) = ranges
-                            .find(|range| (range.first_offset..=range.last_offset).contains(&read.offset))
-                        else {
+                        let Some(range) = ranges.find(|range| {
+                            (range.first_offset..=range.last_offset).contains(&read.offset)
+                        }) else {
                             continue;
                         };
                         let id = InputId::of_logged(partition, &read);
-                        history.locked.insert((self.client, topic.topic_id, partition, read.offset), id);
+                        history
+                            .locked
+                            .insert((self.client, topic.topic_id, partition, read.offset), id);
                         let record = history.records.entry(id).or_default();
                         record.delivery_count = record.delivery_count.max(range.delivery_count);
-                        (record.delivered_at, record.fetched_at) = (now, record.fetched_at.max(fetched_at));
+                        (record.delivered_at, record.fetched_at) =
+                            (now, record.fetched_at.max(fetched_at));
                     }
                 }
             }
@@ -85,13 +97,20 @@ pub(super) fn note_acknowledge(sim: &Sim, client: u32, request: &ShareAcknowledg
         for data in &topic.partitions {
             for batch in &data.acknowledgement_batches {
                 let first = (topic.topic_id, data.partition_index, batch.first_offset);
-                note_acknowledgements(sim, client, first, batch.last_offset, &batch.acknowledge_types);
+                note_acknowledgements(
+                    sim,
+                    client,
+                    first,
+                    batch.last_offset,
+                    &batch.acknowledge_types,
+                );
             }
         }
     }
 }
 
-/// Records each final acknowledgement that the client sends although its program never asked for it.
+/// Records each final acknowledgement that the client sends although its program never asked for
+/// it.
 fn note_acknowledgements(
     sim: &Sim,
     client: u32,
@@ -110,9 +129,9 @@ fn note_acknowledgements(
             _ => true,
         };
         if !is_founded {
-            history
-                .unfounded
-                .push(format!("acknowledged but not handled: c{client} has sent type {kind} for {id:?}"));
+            history.unfounded.push(format!(
+                "acknowledged but not handled: c{client} has sent type {kind} for {id:?}"
+            ));
         }
     }
 }

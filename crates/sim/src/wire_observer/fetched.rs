@@ -1,7 +1,7 @@
 //! Observes the brokers' responses to the fetches of a consumer.
 //!
-//! In a fetch session (KIP-227), requests contain only changes, and responses do not repeat the requested offsets. So this module keeps
-//! track of the sessions.
+//! In a fetch session (KIP-227), requests contain only changes, and responses do not repeat the
+//! requested offsets. So this module keeps track of the sessions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,18 +53,22 @@ pub(super) struct FetchObserver {
     last: BTreeMap<FetchedPartition, (u64, ConnectionId)>,
     /// The highest high watermark from a leader.
     max_high_watermark: BTreeMap<(Uuid, i32), i64>,
-    /// Distinguishes the processes of one machine: a frozen one reads its responses after those of its successor.
+    /// Distinguishes the processes of one machine: a frozen one reads its responses after those of
+    /// its successor.
     process_number: Option<u32>,
 }
 
 impl FetchObserver {
     pub(super) fn note_request(&self, broker: i32, request: &FetchRequest) -> PendingFetch {
         let session = self.sessions.get(&(broker, request.session_id));
-        let mut partitions = session.filter(|_| request.session_epoch > 0).cloned().unwrap_or_default();
+        let mut partitions =
+            session.filter(|_| request.session_epoch > 0).cloned().unwrap_or_default();
         for topic in &request.topics {
             for data in &topic.partitions {
-                let asked =
-                    RequestedPartition { offset: data.fetch_offset, leader_epoch: data.current_leader_epoch };
+                let asked = RequestedPartition {
+                    offset: data.fetch_offset,
+                    leader_epoch: data.current_leader_epoch,
+                };
                 partitions.insert((topic.topic_id, topic.topic.clone(), data.partition), asked);
             }
         }
@@ -103,8 +107,15 @@ impl FetchObserver {
                 let is_overtaken = last.is_some_and(|(number, connection)| {
                     connection != source.connection && number > asked.responses_before
                 });
-                if !is_overtaken && wire_observer.history.archive.topic_id(TOPIC) == topic.topic_id {
-                    self.note_watermark(&mut wire_observer, source.broker, topic.topic_id, *known, &data);
+                if !is_overtaken && wire_observer.history.archive.topic_id(TOPIC) == topic.topic_id
+                {
+                    self.note_watermark(
+                        &mut wire_observer,
+                        source.broker,
+                        topic.topic_id,
+                        *known,
+                        &data,
+                    );
                 }
                 let partition = (name, data.partition_index);
                 match data.error_code {
@@ -137,11 +148,17 @@ impl FetchObserver {
         match data.error_code {
             ErrorCode::NONE => {
                 *max_high_watermark = data.high_watermark.max(*max_high_watermark);
-                let seen = wire_observer.history.consumer_watermarks.entry(wire_observer.client).or_default();
+                let seen = wire_observer
+                    .history
+                    .consumer_watermarks
+                    .entry(wire_observer.client)
+                    .or_default();
                 let watermark = Watermark {
                     at,
                     broker,
-                    start_count: *self.process_number.get_or_insert(u32::try_from(seen.len()).unwrap_or(0)),
+                    start_count: *self
+                        .process_number
+                        .get_or_insert(u32::try_from(seen.len()).unwrap_or(0)),
                     topic_id,
                     partition,
                     leader_epoch,
@@ -181,7 +198,8 @@ impl PendingFetch {
             next = next.max(end + step);
         };
         // The aborted transactions whose markers are still to come. They may be in any order.
-        let mut aborted = data.aborted_transactions.filter(|_| self.is_read_committed).unwrap_or_default();
+        let mut aborted =
+            data.aborted_transactions.filter(|_| self.is_read_committed).unwrap_or_default();
         for batch in RecordBatches::new(data.records.unwrap_or_default()).flatten() {
             let header = batch.header();
             let mut size = batch.bytes().len();
@@ -192,13 +210,15 @@ impl PendingFetch {
             if batch.is_control() {
                 aborted.retain(|transaction| !is_own(transaction));
             }
-            let is_hidden =
-                batch.is_control() || (header.attributes.is_transactional() && aborted.iter().any(is_own));
+            let is_hidden = batch.is_control()
+                || (header.attributes.is_transactional() && aborted.iter().any(is_own));
             if is_hidden {
                 pass(wire_observer, header.base_offset, 0, true);
                 pass(wire_observer, header.next_offset(), 0, false);
             }
-            for record in batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !is_hidden) {
+            for record in
+                batch.records(MAX_INFLATED).into_iter().flatten().flatten().filter(|_| !is_hidden)
+            {
                 pass(wire_observer, record.offset, 1, true);
                 size += record.value.as_ref().map_or(0, Bytes::len);
                 let content = record_hash(&record.key, &record.value, record.headers.iter());

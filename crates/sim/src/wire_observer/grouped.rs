@@ -1,4 +1,5 @@
-//! The commits of a member, the assignments that it receives, and the offsets that a consumer looks up.
+//! The commits of a member, the assignments that it receives, and the offsets that a consumer looks
+//! up.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -6,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ConsumerProtocolAssignment,
-    HeartbeatResponse, JoinGroupRequest, ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest,
-    OffsetCommitResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse, SyncGroupRequest,
-    SyncGroupResponse,
+    HeartbeatResponse, JoinGroupRequest, ListOffsetsRequest, ListOffsetsResponse,
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
+    SyncGroupRequest, SyncGroupResponse,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, Uuid};
 
@@ -48,7 +49,9 @@ impl GroupObserver<'_> {
     pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &'static str {
         let side_ids = &mut self.history.consumers.side_topic_ids;
         if self.sim.plan.consumers.side_topic.is_some() {
-            side_ids.extend(self.sim.registry.cluster_state().topics.get(SIDE_TOPIC).map(|topic| topic.id));
+            side_ids.extend(
+                self.sim.registry.cluster_state().topics.get(SIDE_TOPIC).map(|topic| topic.id),
+            );
         }
         if name == SIDE_TOPIC || side_ids.contains(&id) { SIDE_TOPIC } else { TOPIC }
     }
@@ -104,12 +107,15 @@ impl GroupObserver<'_> {
                 self.push(NO_PARTITION, Step::Leaves);
                 return None;
             }
-            ApiKey::JoinGroup if JoinGroupRequest::decode(body, version).ok()?.member_id.is_empty() => {
+            ApiKey::JoinGroup
+                if JoinGroupRequest::decode(body, version).ok()?.member_id.is_empty() =>
+            {
                 *self.history.group.unanswered_joins.entry(self.client).or_default() += 1;
                 PendingGroupRequest::FirstJoin
             }
             ApiKey::OffsetFetch => {
-                // Without an event, a response that arrives next would seem to be older than this request.
+                // Without an event, a response that arrives next would seem to be older than this
+                // request.
                 self.push(NO_PARTITION, Step::AsksForCommitted);
                 PendingGroupRequest::OffsetFetch(sent)
             }
@@ -137,28 +143,36 @@ impl GroupObserver<'_> {
             }
             PendingGroupRequest::Sync { generation, member_id } => {
                 let response: SyncGroupResponse = decode(ApiKey::SyncGroup, version, frame)?;
-                let mut decoder =
-                    Decoder::new(Some(response.assignment).filter(|_| response.error_code.is_ok())?);
+                let mut decoder = Decoder::new(
+                    Some(response.assignment).filter(|_| response.error_code.is_ok())?,
+                );
                 let (newest, synced) = &mut self.history.group.synced;
                 if std::mem::replace(newest, generation) != generation {
                     synced.clear();
                 }
                 synced.insert(member_id);
                 let version = decoder.i16("version").ok()?;
-                for topic in
-                    ConsumerProtocolAssignment::decode(&mut decoder, version).ok()?.assigned_partitions
+                for topic in ConsumerProtocolAssignment::decode(&mut decoder, version)
+                    .ok()?
+                    .assigned_partitions
                 {
                     self.note_assignment(asked_at, generation, &topic.topic, &topic.partitions);
                 }
             }
             PendingGroupRequest::Heartbeat(sent) => {
-                if decode::<HeartbeatResponse>(ApiKey::Heartbeat, version, frame)?.error_code.is_ok() {
+                if decode::<HeartbeatResponse>(ApiKey::Heartbeat, version, frame)?
+                    .error_code
+                    .is_ok()
+                {
                     self.push(NO_PARTITION, Step::Alive(sent));
                 }
             }
             PendingGroupRequest::ConsumerHeartbeat(sent) => {
-                let response =
-                    decode::<ConsumerGroupHeartbeatResponse>(ApiKey::ConsumerGroupHeartbeat, version, frame);
+                let response = decode::<ConsumerGroupHeartbeatResponse>(
+                    ApiKey::ConsumerGroupHeartbeat,
+                    version,
+                    frame,
+                );
                 let response = response.filter(|response| response.error_code.is_ok())?;
                 self.push(NO_PARTITION, Step::Alive(sent));
                 for topic in response.assignment?.topic_partitions {
@@ -177,9 +191,12 @@ impl GroupObserver<'_> {
                 self.note_listed(&request, decode(ApiKey::ListOffsets, version, frame)?);
             }
             PendingGroupRequest::OffsetForLeaderEpoch => {
-                for topic in
-                    decode::<OffsetForLeaderEpochResponse>(ApiKey::OffsetForLeaderEpoch, version, frame)?
-                        .topics
+                for topic in decode::<OffsetForLeaderEpochResponse>(
+                    ApiKey::OffsetForLeaderEpoch,
+                    version,
+                    frame,
+                )?
+                .topics
                 {
                     let name = self.topic(&topic.topic, Uuid::ZERO);
                     for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
@@ -194,10 +211,20 @@ impl GroupObserver<'_> {
         Some(())
     }
 
-    fn note_assignment(&mut self, asked_at: Duration, generation: i32, topic: &str, partitions: &[i32]) {
+    fn note_assignment(
+        &mut self,
+        asked_at: Duration,
+        generation: i32,
+        topic: &str,
+        partitions: &[i32],
+    ) {
         for partition in partitions {
-            let entry =
-                self.history.group.assigned.entry((generation, topic.to_owned(), *partition, self.client));
+            let entry = self.history.group.assigned.entry((
+                generation,
+                topic.to_owned(),
+                *partition,
+                self.client,
+            ));
             entry.or_insert((asked_at, asked_at)).1 = self.sim.now();
         }
     }
@@ -208,8 +235,13 @@ impl GroupObserver<'_> {
             let name = self.topic(&topic.name, topic.topic_id);
             let history = &mut self.history.consumers;
             for event in history.events.get_mut(events.clone()).unwrap_or_default() {
-                let of = topic.partitions.iter().find(|of| (name, of.partition_index) == event.partition);
-                let (Some(of), Step::Commit(offset, response)) = (of, &mut event.step) else { continue };
+                let of = topic
+                    .partitions
+                    .iter()
+                    .find(|of| (name, of.partition_index) == event.partition);
+                let (Some(of), Step::Commit(offset, response)) = (of, &mut event.step) else {
+                    continue;
+                };
                 *response = match of.error_code {
                     ErrorCode::NONE => CommitResponse::Accepted(received),
                     ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {
@@ -229,9 +261,11 @@ impl GroupObserver<'_> {
                     }
                     _ => CommitResponse::Refused,
                 };
-                if let Some(owned) = history.consumers[event.consumer.0].owned.get_mut(&event.partition) {
-                    owned.is_uncommitted &=
-                        !of.error_code.is_ok() || owned.handled.is_some_and(|handled| handled > *offset);
+                if let Some(owned) =
+                    history.consumers[event.consumer.0].owned.get_mut(&event.partition)
+                {
+                    owned.is_uncommitted &= !of.error_code.is_ok()
+                        || owned.handled.is_some_and(|handled| handled > *offset);
                 }
             }
         }
@@ -244,8 +278,11 @@ impl GroupObserver<'_> {
                 self.push((name, of.partition_index), Step::LookedUp(of.committed_offset, sent));
             }
         }
-        for topic in
-            response.groups.iter().filter(|group| group.error_code.is_ok()).flat_map(|group| &group.topics)
+        for topic in response
+            .groups
+            .iter()
+            .filter(|group| group.error_code.is_ok())
+            .flat_map(|group| &group.topics)
         {
             let name = self.topic(&topic.name, topic.topic_id);
             for of in topic.partitions.iter().filter(|of| of.error_code.is_ok()) {
@@ -263,7 +300,8 @@ impl GroupObserver<'_> {
                 .filter(|asked| asked.name == topic.name)
                 .flat_map(|asked| &asked.partitions)
             {
-                let of = topic.partitions.iter().find(|of| of.partition_index == asked.partition_index);
+                let of =
+                    topic.partitions.iter().find(|of| of.partition_index == asked.partition_index);
                 if let Some(of) = of.filter(|of| of.error_code.is_ok()) {
                     self.push(
                         (name, of.partition_index),

@@ -13,7 +13,11 @@ pub(super) struct PendingInit {
 
 impl PendingInit {
     /// Returns None unless the request fences the earlier producers of a transactional.id.
-    pub(super) fn new(sim: &Sim, client_id: Option<&str>, request: &InitProducerIdRequest) -> Option<Self> {
+    pub(super) fn new(
+        sim: &Sim,
+        client_id: Option<&str>,
+        request: &InitProducerIdRequest,
+    ) -> Option<Self> {
         request.transactional_id.as_ref()?;
         let instances = &mut sim.history().instances;
         let instance = instances.iter().position(|instance| Some(&*instance.name) == client_id)?;

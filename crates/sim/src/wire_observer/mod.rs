@@ -1,6 +1,7 @@
 //! [`WireObserver`]: reads the frames of a client, so that the checkers do not depend on the client's own code.
 //!
-//! It records what the client has produced, fetched, acquired and committed, and the assignments of a member.
+//! It records what the client has produced, fetched, acquired and committed, and the assignments of
+//! a member.
 
 mod acquired;
 mod fetched;
@@ -15,11 +16,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_core::network::ConnectionId;
 use milena_protocol::messages::{
-    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, FetchRequest,
-    FetchResponse, FindCoordinatorResponse, InitProducerIdRequest, ProduceRequest, ProduceResponse,
-    ShareAcknowledgeRequest, ShareFetchRequest,
+    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
+    FetchRequest, FetchResponse, FindCoordinatorResponse, InitProducerIdRequest, ProduceRequest,
+    ProduceResponse, ShareAcknowledgeRequest, ShareFetchRequest,
 };
-use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header};
+use milena_protocol::{
+    ApiKey, Decoder, ErrorCode, Message, decode_request_head, decode_response_header,
+};
 
 use crate::history::{ConsumerId, History, TRANSACTIONS_TOPIC};
 use crate::sim::{Sim, Trigger};
@@ -41,7 +44,8 @@ pub(crate) struct WireObserver {
     client: u32,
     /// The broker of each connection.
     brokers: BTreeMap<ConnectionId, i32>,
-    /// Requests without a response, by connection and correlation id, with their versions and times.
+    /// Requests without a response, by connection and correlation id, with their versions and
+    /// times.
     asked: BTreeMap<(ConnectionId, i32), (i16, Duration, PendingRequest)>,
     fetches: FetchObserver,
 }
@@ -72,32 +76,54 @@ impl WireObserver {
         self.sim.history().disconnects.entry(self.client).or_default().push(self.sim.now());
     }
 
-    /// Handles a frame that the client sends, with its length prefix. `closed_at` is when the broker's close has arrived.
-    pub(crate) fn send(&mut self, connection: ConnectionId, frame: &Bytes, closed_at: Option<Duration>) {
+    /// Handles a frame that the client sends, with its length prefix. `closed_at` is when the
+    /// broker's close has arrived.
+    pub(crate) fn send(
+        &mut self,
+        connection: ConnectionId,
+        frame: &Bytes,
+        closed_at: Option<Duration>,
+    ) {
         let mut decoder = Decoder::new(frame.slice(4..));
         let Ok(head) = decode_request_head(&mut decoder) else { return };
         let version = head.api_version;
         let consumer = head.client_id.as_deref().and_then(ConsumerId::parse);
-        if let Some(api) = head.api().filter(|api| !matches!(api, ApiKey::Fetch | ApiKey::Produce)) {
+        if let Some(api) = head.api().filter(|api| !matches!(api, ApiKey::Fetch | ApiKey::Produce))
+        {
             self.sim.trigger(Trigger::Request(self.client, api), self.broker(connection));
         }
         let asked = match head.api() {
-            Some(ApiKey::Produce) => ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
-                if request.transactional_id.is_some() {
-                    self.sim.trigger(Trigger::Request(self.client, ApiKey::Produce), self.broker(connection));
-                    self.note_oversized_batch(&request, frame.len() - 4);
-                }
-                let history = &mut self.sim.history();
-                let carried =
-                    produced::note_request(self.client, &request, frame.len() - 4, self.sim.now(), history);
-                if let Some(closed_at) = closed_at {
-                    produced::check_closed_connection(&carried, closed_at, history);
-                }
-                PendingRequest::Produce(carried)
-            }),
-            Some(ApiKey::Fetch) => FetchRequest::decode(&mut decoder, version).ok().map(|request| {
-                PendingRequest::Fetch(consumer, self.fetches.note_request(self.broker(connection), &request))
-            }),
+            Some(ApiKey::Produce) => {
+                ProduceRequest::decode(&mut decoder, version).ok().map(|request| {
+                    if request.transactional_id.is_some() {
+                        self.sim.trigger(
+                            Trigger::Request(self.client, ApiKey::Produce),
+                            self.broker(connection),
+                        );
+                        self.note_oversized_batch(&request, frame.len() - 4);
+                    }
+                    let history = &mut self.sim.history();
+                    let carried = produced::note_request(
+                        self.client,
+                        &request,
+                        frame.len() - 4,
+                        self.sim.now(),
+                        history,
+                    );
+                    if let Some(closed_at) = closed_at {
+                        produced::check_closed_connection(&carried, closed_at, history);
+                    }
+                    PendingRequest::Produce(carried)
+                })
+            }
+            Some(ApiKey::Fetch) => {
+                FetchRequest::decode(&mut decoder, version).ok().map(|request| {
+                    PendingRequest::Fetch(
+                        consumer,
+                        self.fetches.note_request(self.broker(connection), &request),
+                    )
+                })
+            }
             Some(ApiKey::ShareFetch) => {
                 let broker = self.broker(connection);
                 let request = ShareFetchRequest::decode(&mut decoder, version).ok();
@@ -119,7 +145,9 @@ impl WireObserver {
             Some(ApiKey::InitProducerId) => {
                 let request = InitProducerIdRequest::decode(&mut decoder, version).ok();
                 request
-                    .and_then(|request| PendingInit::new(&self.sim, head.client_id.as_deref(), &request))
+                    .and_then(|request| {
+                        PendingInit::new(&self.sim, head.client_id.as_deref(), &request)
+                    })
                     .map(PendingRequest::Init)
             }
             Some(api @ (ApiKey::AddPartitionsToTxn | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn)) => {
@@ -127,7 +155,8 @@ impl WireObserver {
                     && let Ok(end) = EndTxnRequest::decode(&mut decoder, version)
                     && end.committed
                 {
-                    let request = (self.client, self.sim.now(), (end.producer_id, end.producer_epoch));
+                    let request =
+                        (self.client, self.sim.now(), (end.producer_id, end.producer_epoch));
                     self.sim.history().transactions.commit_requests.push(request);
                 }
                 Some(PendingRequest::Transaction(api))
@@ -135,7 +164,8 @@ impl WireObserver {
             Some(ApiKey::FindCoordinator) => Some(PendingRequest::FindCoordinator),
             Some(api) => {
                 let history = &mut self.sim.history();
-                let wire_observer = GroupObserver { sim: &self.sim, client: self.client, consumer, history };
+                let wire_observer =
+                    GroupObserver { sim: &self.sim, client: self.client, consumer, history };
                 wire_observer
                     .note_request(api, version, &mut decoder)
                     .map(|asked| PendingRequest::Coordinator(consumer, asked))
@@ -149,15 +179,22 @@ impl WireObserver {
 
     /// Handles a frame that the client has read, without its length prefix.
     pub(crate) fn receive(&mut self, connection: &ConnectionId, frame: &Bytes) {
-        let Some(correlation_id) = frame.first_chunk().map(|id| i32::from_be_bytes(*id)) else { return };
-        let Some((version, asked_at, asked)) = self.asked.remove(&(*connection, correlation_id)) else {
+        let Some(correlation_id) = frame.first_chunk().map(|id| i32::from_be_bytes(*id)) else {
+            return;
+        };
+        let Some((version, asked_at, asked)) = self.asked.remove(&(*connection, correlation_id))
+        else {
             return;
         };
         let mut history = self.sim.history();
         match asked {
             PendingRequest::Coordinator(consumer, asked) => {
-                let wire_observer =
-                    GroupObserver { sim: &self.sim, client: self.client, consumer, history: &mut history };
+                let wire_observer = GroupObserver {
+                    sim: &self.sim,
+                    client: self.client,
+                    consumer,
+                    history: &mut history,
+                };
                 wire_observer.note_response(asked, asked_at, version, frame);
             }
             PendingRequest::Produce(carried) => {
@@ -165,10 +202,14 @@ impl WireObserver {
                     produced::note_response(&carried, &response, self.sim.now(), &mut history);
                     let broker = self.broker(*connection);
                     if !self.sim.registry.watch().borrow().brokers.contains_key(&broker) {
-                        self.sim.visit("wire: a broker without a session has answered a Produce request");
+                        self.sim.visit(
+                            "wire: a broker without a session has answered a Produce request",
+                        );
                     }
-                    // A leader that still takes itself for the coordinator verifies batches with its own, outdated state.
-                    let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+                    // A leader that still takes itself for the coordinator verifies batches with
+                    // its own, outdated state.
+                    let partitions =
+                        response.responses.iter().flat_map(|topic| &topic.partition_responses);
                     for partition in partitions {
                         self.note_refusal(*connection, partition.error_code, &mut history);
                     }
@@ -210,7 +251,8 @@ impl WireObserver {
         }
     }
 
-    /// Notes a request that the broker refuses for its size, if it has only one batch of a usual size.
+    /// Notes a request that the broker refuses for its size, if it has only one batch of a usual
+    /// size.
     fn note_oversized_batch(&self, request: &ProduceRequest, size: usize) {
         let limit = self.sim.plan.cluster.broker_settings.number("socket.request.max.bytes");
         if limit.is_some_and(|limit| size as i64 > limit)
@@ -222,13 +264,18 @@ impl WireObserver {
         }
     }
 
-    /// Notes a permanent error if it comes from a broker that is no longer the coordinator of transactions.
+    /// Notes a permanent error if it comes from a broker that is no longer the coordinator of
+    /// transactions.
     fn note_refusal(&self, connection: ConnectionId, code: ErrorCode, history: &mut History) {
         if !code.is_ok()
             && !code.is_retriable()
             && history.was_replaced_as_leader(TRANSACTIONS_TOPIC, self.broker(connection))
         {
-            history.transactions.former_coordinator_refusals.push((self.client, self.sim.now(), code));
+            history.transactions.former_coordinator_refusals.push((
+                self.client,
+                self.sim.now(),
+                code,
+            ));
         }
     }
 
@@ -241,10 +288,12 @@ impl WireObserver {
 fn transaction_error(api: ApiKey, version: i16, frame: &Bytes) -> Option<ErrorCode> {
     Some(match api {
         ApiKey::EndTxn => decode::<EndTxnResponse>(api, version, frame)?.error_code,
-        ApiKey::AddOffsetsToTxn => decode::<AddOffsetsToTxnResponse>(api, version, frame)?.error_code,
+        ApiKey::AddOffsetsToTxn => {
+            decode::<AddOffsetsToTxnResponse>(api, version, frame)?.error_code
+        }
         _ => {
-            let topics =
-                decode::<AddPartitionsToTxnResponse>(api, version, frame)?.results_by_topic_v3_and_below;
+            let topics = decode::<AddPartitionsToTxnResponse>(api, version, frame)?
+                .results_by_topic_v3_and_below;
             topics.first()?.results_by_partition.first()?.partition_error_code
         }
     })

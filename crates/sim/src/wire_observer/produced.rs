@@ -43,9 +43,15 @@ pub(super) fn note_request(
                 let header = batch.header();
                 let (producer_id, sequence) =
                     (header.producer_id, (header.producer_epoch, header.base_sequence));
-                let attempt =
-                    ProduceAttempt { at, partition: data.index, producer_id, sequence, response: None };
-                records.extend(decoded.filter_map(|record| note_attempt(&record, attempt, history)));
+                let attempt = ProduceAttempt {
+                    at,
+                    partition: data.index,
+                    producer_id,
+                    sequence,
+                    response: None,
+                };
+                records
+                    .extend(decoded.filter_map(|record| note_attempt(&record, attempt, history)));
             }
             count += records.len();
             largest_batch = largest_batch.max(if records.len() > 1 { bytes } else { 0 });
@@ -63,7 +69,8 @@ pub(super) fn note_request(
     carried
 }
 
-/// A process that was frozen must read its sockets before it sends new records (behaviour unhealthy_64).
+/// A process that was frozen must read its sockets before it sends new records (behaviour
+/// unhealthy_64).
 pub(super) fn check_closed_connection(
     carried: &[RequestRecords],
     closed_at: Duration,
@@ -71,8 +78,12 @@ pub(super) fn check_closed_connection(
 ) {
     let queued_at = |id| Some(history.sent.get(id)?.queued?.at);
     let mut records = carried.iter().flat_map(|one| &one.records).map(|(id, _)| id);
-    if let Some(id) = records.find(|id| queued_at(id).is_some_and(|at| at > closed_at + NOTICE_TIME)) {
-        history.broken.push(format!("sent on a closed connection: {id:?}, closed at {closed_at:?}"));
+    if let Some(id) =
+        records.find(|id| queued_at(id).is_some_and(|at| at > closed_at + NOTICE_TIME))
+    {
+        history
+            .broken
+            .push(format!("sent on a closed connection: {id:?}, closed at {closed_at:?}"));
     }
 }
 
@@ -94,8 +105,10 @@ pub(super) fn note_response(
     history: &mut History,
 ) {
     for RequestRecords { topic: (name, topic_id), partition, records } in carried {
-        let topics =
-            response.responses.iter().filter(|topic| topic.name == *name && topic.topic_id == *topic_id);
+        let topics = response
+            .responses
+            .iter()
+            .filter(|topic| topic.name == *name && topic.topic_id == *topic_id);
         let mut outcomes = topics.flat_map(|topic| &topic.partition_responses);
         let Some(outcome) = outcomes.find(|outcome| outcome.index == *partition) else { continue };
         for (id, index) in records {

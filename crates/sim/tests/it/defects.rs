@@ -9,21 +9,26 @@ use milena_sim::{Options, run};
 const SEEDS: u64 = 50;
 
 // The worlds have only these choices, because a random one costs several times more.
-const FAILOVERS: &[&str] = &["workload=consumers", "faults", "fault/kill", "fault/zombie", "fault/island"];
-/// Only a consumer that is behind can skip a record, and only if that record is the last one of its batch.
+const FAILOVERS: &[&str] =
+    &["workload=consumers", "faults", "fault/kill", "fault/zombie", "fault/island"];
+/// Only a consumer that is behind can skip a record, and only if that record is the last one of its
+/// batch.
 const SEEKS: &[&str] = &["workload=consumers", "habits", "seeks", "producer-0/batch.size=0"];
 const GROUP: &[&str] = &["workload=group", "members=3", "faults", "habits"];
 const TRANSACTIONS: &[&str] =
     &["workload=transactions", "processors=2", "writers=1", "faults", "program-crashes"];
-const SHARE_GROUP: &[&str] = &["workload=share-group", "writers=1", "faults", "releases", "program-crashes"];
+const SHARE_GROUP: &[&str] =
+    &["workload=share-group", "writers=1", "faults", "releases", "program-crashes"];
 
 #[track_caller]
 fn finds(world: &[&str], defect: Defect, violations: &[&str]) {
     let (mut forced, mut missing) = (Forced::with(world), violations.to_vec());
     forced.turn_off("*");
     let are_all_found = |seed| {
-        let report =
-            run(seed, Options { forced: forced.clone(), defect: Some(defect), ..Options::default() });
+        let report = run(
+            seed,
+            Options { forced: forced.clone(), defect: Some(defect), ..Options::default() },
+        );
         missing.retain(|kind| !report.violations.iter().any(|found| found.starts_with(kind)));
         missing.is_empty()
     };
@@ -63,7 +68,11 @@ fn wrong_end_of_a_transaction_is_found() {
 
 #[test]
 fn visible_aborted_record_is_found() {
-    finds(TRANSACTIONS, Defect::IgnoredIsolation, &["aborted record was read", "uncommitted input"]);
+    finds(
+        TRANSACTIONS,
+        Defect::IgnoredIsolation,
+        &["aborted record was read", "uncommitted input"],
+    );
 }
 
 #[test]
@@ -74,6 +83,14 @@ fn wrong_offset_in_a_transaction_is_found() {
 
 #[test]
 fn wrongly_stored_acknowledgement_is_found() {
-    finds(SHARE_GROUP, Defect::MistakenAcknowledgement(Release, Accept), &["dropped from the queue"]);
-    finds(SHARE_GROUP, Defect::MistakenAcknowledgement(Accept, Release), &["delivered after its commit"]);
+    finds(
+        SHARE_GROUP,
+        Defect::MistakenAcknowledgement(Release, Accept),
+        &["dropped from the queue"],
+    );
+    finds(
+        SHARE_GROUP,
+        Defect::MistakenAcknowledgement(Accept, Release),
+        &["delivered after its commit"],
+    );
 }

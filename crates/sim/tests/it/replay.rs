@@ -1,6 +1,7 @@
 //! Checks that a seed determines a run completely, and that the runs reach the hard cases.
 //!
-//! Every change to the clients or brokers changes the history of each seed. So an error that a seed has found needs its own test.
+//! Every change to the clients or brokers changes the history of each seed. So an error that a seed
+//! has found needs its own test.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +15,16 @@ const WORKLOADS: [&str; 4] =
     ["workload=consumers", "workload=group", "workload=transactions", "workload=share-group"];
 
 /// The costly parts of a world. The tests here leave them to the runs of many seeds.
-const LEFT_OUT: [&str; 8] =
-    ["producer-*", "second-producer", "broker/*", "topic*", "fault/*", "link/*", "wire/*", "large-world"];
+const LEFT_OUT: [&str; 8] = [
+    "producer-*",
+    "second-producer",
+    "broker/*",
+    "topic*",
+    "fault/*",
+    "link/*",
+    "wire/*",
+    "large-world",
+];
 
 /// Runs a seed with these choices, and checks that it finds no error.
 #[track_caller]
@@ -41,9 +50,9 @@ fn assert_reaches(workload: &str, wanted: &[(&str, usize)]) {
     let is_complete = (0..400).any(|seed| {
         let report = passes(seed, &[workload, "faults", "fault/at-requests"], &LEFT_OUT);
         cases.extend(report.visits);
-        wanted
-            .iter()
-            .all(|(prefix, count)| cases.iter().filter(|case| case.starts_with(prefix)).count() >= *count)
+        wanted.iter().all(|(prefix, count)| {
+            cases.iter().filter(|case| case.starts_with(prefix)).count() >= *count
+        })
     });
     assert!(is_complete, "only {cases:?}");
 }
@@ -51,13 +60,24 @@ fn assert_reaches(workload: &str, wanted: &[(&str, usize)]) {
 #[test]
 fn seed_determines_the_history() {
     let hash = |seed, workload| {
-        run(seed, Options { forced: Forced::with(&[workload]), trace: TraceMode::Hash, ..Options::default() })
-            .hash
+        run(
+            seed,
+            Options {
+                forced: Forced::with(&[workload]),
+                trace: TraceMode::Hash,
+                ..Options::default()
+            },
+        )
+        .hash
     };
     let mut hashes = BTreeSet::new();
     for (seed, workload) in (0..8).zip(WORKLOADS.into_iter().cycle()) {
         let first = hash(seed, workload);
-        assert_eq!(first, hash(seed, workload), "--seed {seed} --with {workload} has two histories");
+        assert_eq!(
+            first,
+            hash(seed, workload),
+            "--seed {seed} --with {workload} has two histories"
+        );
         assert!(hashes.insert(first));
     }
 }
@@ -82,14 +102,16 @@ fn groups_survive_their_coordinator_in_every_state() {
     assert_reaches("workload=group", &[("group: the coordinator failed at", 8)]);
 }
 
-/// The runs have the three transaction versions, and a failure of the coordinator in each of its six states.
+/// The runs have the three transaction versions, and a failure of the coordinator in each of its
+/// six states.
 #[test]
 fn transactions_18_each_input_has_one_result_despite_faults() {
     let wanted = [("transactions: version", 3), ("transactions: the coordinator failed in", 6)];
     assert_reaches("workload=transactions", &wanted);
 }
 
-/// The three roles of brokers and an acknowledgement fail, and a worker closes with records that it has not handled.
+/// The three roles of brokers and an acknowledgement fail, and a worker closes with records that it
+/// has not handled.
 #[test]
 fn share_31_no_record_is_lost_when_any_process_fails() {
     assert_reaches("workload=share-group", &[("share group: ", 5)]);

@@ -13,8 +13,8 @@ use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFi
 
 /// Switches for faults of a disk. Clones share them.
 ///
-/// It does not track written data like [`FaultyFileSystem`](super::FaultyFileSystem), so a test can use it for hours. Without a fault, an
-/// operation costs one atomic load.
+/// It does not track written data like [`FaultyFileSystem`](super::FaultyFileSystem), so a test can
+/// use it for hours. Without a fault, an operation costs one atomic load.
 #[derive(Debug, Clone, Default)]
 pub struct DiskFaults(Arc<Switches>);
 
@@ -47,8 +47,9 @@ impl DiskFaults {
 
     /// Makes the disk full, or ends that.
     ///
-    /// A full disk has only the space of files that are deleted from now on. Other writes fail with [`io::ErrorKind::StorageFull`] and
-    /// write nothing. Files can still be created, truncated and deleted.
+    /// A full disk has only the space of files that are deleted from now on. Other writes fail with
+    /// [`io::ErrorKind::StorageFull`] and write nothing. Files can still be created, truncated and
+    /// deleted.
     pub fn set_full(&self, full: bool) {
         if !self.0.full.swap(full, Ordering::Relaxed) {
             self.0.free_space.lock().bytes = 0;
@@ -73,8 +74,9 @@ impl DiskFaults {
         self.0.failing_syncs.store(failing, Ordering::Relaxed);
     }
 
-    /// Delays each write, change and sync, and blocks its thread. Reads are not delayed, since the data is in memory. A new delay also
-    /// applies to operations that wait already: zero lets them continue at once.
+    /// Delays each write, change and sync, and blocks its thread. Reads are not delayed, since the
+    /// data is in memory. A new delay also applies to operations that wait already: zero lets them
+    /// continue at once.
     pub fn set_delay(&self, delay: Duration) {
         *self.0.delay.lock() = delay;
         self.0.slow.store(!delay.is_zero(), Ordering::Relaxed);
@@ -114,7 +116,8 @@ struct SwitchedFileSystem {
 }
 
 impl SwitchedFileSystem {
-    /// Deletes or replaces `path` with `remove`, and adds its size to the free space of a full disk.
+    /// Deletes or replaces `path` with `remove`, and adds its size to the free space of a full
+    /// disk.
     fn remove(&self, path: &Path, remove: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let bytes = if self.faults.is_full() { self.size(path) } else { 0 };
         remove()?;
@@ -141,7 +144,10 @@ impl FileSystem for SwitchedFileSystem {
         if self.faults.is_slow() && mode.creates() && !self.inner.exists(path) {
             self.faults.delay_operation();
         }
-        Ok(Arc::new(SwitchedFile { inner: self.inner.open(path, mode)?, faults: self.faults.clone() }))
+        Ok(Arc::new(SwitchedFile {
+            inner: self.inner.open(path, mode)?,
+            faults: self.faults.clone(),
+        }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

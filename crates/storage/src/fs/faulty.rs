@@ -10,7 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use parking_lot::Mutex;
 
 use super::memory::{join, not_found};
-use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, os, read_up_to};
+use super::{
+    DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, os, read_up_to,
+};
 
 /// An operation, for the callback of [`FaultyFileSystem::on_operation`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +38,9 @@ pub enum FsOperation {
 pub enum CrashPlan {
     /// No unsynced data survives.
     DropUnsynced,
-    /// Some unsynced data survives, as on a real disk: a prefix of each file's unsynced data, possibly with zeros at its end, and the first
-    /// few of the unsynced changes to directories. The seed decides.
+    /// Some unsynced data survives, as on a real disk: a prefix of each file's unsynced data,
+    /// possibly with zeros at its end, and the first few of the unsynced changes to directories.
+    /// The seed decides.
     Torn(u64),
 }
 
@@ -45,8 +48,9 @@ type Hook = Arc<dyn Fn(FsOperation, &Path) + Send + Sync>;
 
 /// Wraps a file system and injects faults. Clones share the faults and the disk.
 ///
-/// Durability is as strict as POSIX allows: content is durable after a sync of the file, a directory entry after a sync of its directory.
-/// Files that existed before the wrapping are durable.
+/// Durability is as strict as POSIX allows: content is durable after a sync of the file, a
+/// directory entry after a sync of its directory. Files that existed before the wrapping are
+/// durable.
 #[derive(Clone)]
 pub struct FaultyFileSystem {
     inner: SharedFileSystem,
@@ -67,8 +71,8 @@ impl FaultyFileSystem {
         Self { inner, state: Arc::default(), open_files: Arc::default() }
     }
 
-    /// Limits the free space. When it is used up, writes fail with [`io::ErrorKind::StorageFull`] after writing what fits. `None` removes
-    /// the limit.
+    /// Limits the free space. When it is used up, writes fail with [`io::ErrorKind::StorageFull`]
+    /// after writing what fits. `None` removes the limit.
     pub fn set_free_space(&self, bytes: Option<u64>) {
         self.state.lock().free_space = bytes;
     }
@@ -83,8 +87,8 @@ impl FaultyFileSystem {
         self.state.lock().fail_truncates = fail;
     }
 
-    /// Limits the open files. At the limit, opening fails with EMFILE, and so does listing or syncing a directory, which opens it for a
-    /// moment. `None` removes the limit.
+    /// Limits the open files. At the limit, opening fails with EMFILE, and so does listing or
+    /// syncing a directory, which opens it for a moment. `None` removes the limit.
     pub fn limit_open_files(&self, limit: Option<usize>) {
         self.state.lock().max_open_files = limit;
     }
@@ -104,13 +108,15 @@ impl FaultyFileSystem {
         }
     }
 
-    /// Calls `hook` before each operation, without locks. The hook may block, to simulate a slow disk.
+    /// Calls `hook` before each operation, without locks. The hook may block, to simulate a slow
+    /// disk.
     pub fn on_operation(&self, hook: impl Fn(FsOperation, &Path) + Send + Sync + 'static) {
         self.state.lock().hook = Some(Arc::new(hook));
     }
 
-    /// Cuts the power during the `operations`-th change from now on (0: the next one). A write is then done in part, any other change not
-    /// at all. All operations fail until [`restart`](Self::restart).
+    /// Cuts the power during the `operations`-th change from now on (0: the next one). A write is
+    /// then done in part, any other change not at all. All operations fail until
+    /// [`restart`](Self::restart).
     pub fn cut_power_after(&self, operations: u64) {
         self.state.lock().operations_until_power_cut = Some(operations);
     }
@@ -126,8 +132,9 @@ impl FaultyFileSystem {
         self.state.lock().powered_off
     }
 
-    /// Restores the disk as after a power cut, with the data that `plan` lets survive, and removes all faults. Cuts the power first if it
-    /// is on. All operations on files that were opened before fail.
+    /// Restores the disk as after a power cut, with the data that `plan` lets survive, and removes
+    /// all faults. Cuts the power first if it is on. All operations on files that were opened
+    /// before fail.
     ///
     /// # Errors
     /// An error of the wrapped file system.
@@ -145,14 +152,14 @@ impl FaultyFileSystem {
         let mut contents = BTreeMap::new();
         for (path, id) in &state.durable.files {
             let Some(tracked) = state.contents.get(id) else { continue };
-            if path
-                .parent()
-                .is_some_and(|dir| state.live.is_tracked_dir(dir) && !state.durable.dirs.contains(dir))
-            {
+            if path.parent().is_some_and(|dir| {
+                state.live.is_tracked_dir(dir) && !state.durable.dirs.contains(dir)
+            }) {
                 continue;
             }
             let now = read_up_to(&*tracked.file, 0, usize::MAX)?;
-            contents.insert(path.clone(), content_after_crash(&tracked.durable, &now, rng.as_mut()));
+            contents
+                .insert(path.clone(), content_after_crash(&tracked.durable, &now, rng.as_mut()));
         }
         self.rewrite(&state, &contents)?;
         let durable_dirs = std::mem::take(&mut state.durable.dirs);
@@ -174,7 +181,8 @@ impl FaultyFileSystem {
         for dir in &state.durable.dirs {
             self.inner.create_dir_all(dir)?;
         }
-        // A file is lost with a directory that was never durable, even if that was renamed or deleted since.
+        // A file is lost with a directory that was never durable, even if that was renamed or
+        // deleted since.
         let has_dir = |path: &Path| {
             path.parent().is_none_or(|dir| dir.as_os_str().is_empty() || self.inner.exists(dir))
         };
@@ -234,7 +242,8 @@ impl FileSystem for FaultyFileSystem {
         }
         let inner = self.inner.open(path, mode)?;
         if !exists {
-            let id = self.state.lock().add(Tracked { file: Arc::clone(&inner), durable: Vec::new() });
+            let id =
+                self.state.lock().add(Tracked { file: Arc::clone(&inner), durable: Vec::new() });
             self.change_name(NameOperation::Create(path.to_owned(), id));
         }
         let state = self.state.lock();
@@ -305,7 +314,8 @@ impl FileSystem for FaultyFileSystem {
                 pending.push(operation);
                 continue;
             }
-            // Earlier changes belong to the directory that is being renamed or removed, and not to a later one with its name.
+            // Earlier changes belong to the directory that is being renamed or removed, and not to
+            // a later one with its name.
             if let NameOperation::Rename(gone, _) | NameOperation::Remove(gone) = &operation {
                 for earlier in pending.extract_if(.., |earlier| earlier.is_in(gone)) {
                     durable.apply(&earlier);
@@ -324,14 +334,20 @@ impl FileSystem for FaultyFileSystem {
         if self.state.lock().free_space.is_some_and(|free| free < len) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        // Create an empty file: the content of a reserve is never read, and each sync would copy it.
+        // Create an empty file: the content of a reserve is never read, and each sync would copy
+        // it.
         self.open(path, OpenMode::CreateEmpty).map(drop)
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>> {
         self.before(FsOperation::Open, path)?;
         let (inner, generation) = (self.inner.lock(path)?, self.state.lock().generation);
-        Ok(Box::new(FaultyLock { fs: self.clone(), path: path.to_owned(), generation, _inner: inner }))
+        Ok(Box::new(FaultyLock {
+            fs: self.clone(),
+            path: path.to_owned(),
+            generation,
+            _inner: inner,
+        }))
     }
 }
 
@@ -392,7 +408,11 @@ impl Drop for OpenFile {
 
 impl FaultyFile {
     fn check_alive(&self) -> io::Result<()> {
-        if self.fs.state.lock().generation == self.generation { Ok(()) } else { Err(power_is_off()) }
+        if self.fs.state.lock().generation == self.generation {
+            Ok(())
+        } else {
+            Err(power_is_off())
+        }
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -436,7 +456,8 @@ impl File for FaultyFile {
         match error {
             None => self.inner.write_all_at(parts, offset),
             Some(error) => {
-                let all: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).take(room).collect();
+                let all: Vec<u8> =
+                    parts.iter().flat_map(|part| part.iter().copied()).take(room).collect();
                 self.inner.write_all_at(&mut [IoSlice::new(&all)], offset)?;
                 Err(error)
             }
@@ -524,7 +545,9 @@ impl Namespace {
                 self.dirs.insert(path.clone());
             }
             // One file needs no search for the entries below it.
-            NameOperation::Remove(path) if self.files.contains_key(path) => drop(self.files.remove(path)),
+            NameOperation::Remove(path) if self.files.contains_key(path) => {
+                drop(self.files.remove(path))
+            }
             NameOperation::Rename(from, to) if self.files.contains_key(from) => {
                 if let Some(id) = self.files.remove(from) {
                     self.files.insert(to.clone(), id);
@@ -539,8 +562,10 @@ impl Namespace {
                     Ok(rest) => join(to, rest),
                     Err(_) => path,
                 };
-                self.files =
-                    std::mem::take(&mut self.files).into_iter().map(|(p, id)| (moved(p), id)).collect();
+                self.files = std::mem::take(&mut self.files)
+                    .into_iter()
+                    .map(|(p, id)| (moved(p), id))
+                    .collect();
                 self.dirs = std::mem::take(&mut self.dirs).into_iter().map(moved).collect();
             }
         }
@@ -563,7 +588,9 @@ enum NameOperation {
 impl NameOperation {
     fn is_in(&self, dir: &Path) -> bool {
         match self {
-            Self::Create(path, _) | Self::CreateDir(path) | Self::Remove(path) => path.parent() == Some(dir),
+            Self::Create(path, _) | Self::CreateDir(path) | Self::Remove(path) => {
+                path.parent() == Some(dir)
+            }
             Self::Rename(from, to) => from.parent() == Some(dir) || to.parent() == Some(dir),
         }
     }
@@ -577,7 +604,8 @@ fn content_after_crash(durable: &[u8], now: &[u8], rng: Option<&mut CrashRng>) -
         return if rng.below(2) == 0 { durable.to_vec() } else { now.to_vec() };
     };
     let kept = rng.below(tail.len() + 1);
-    let mut content: Vec<u8> = durable.iter().chain(tail).copied().take(durable.len() + kept).collect();
+    let mut content: Vec<u8> =
+        durable.iter().chain(tail).copied().take(durable.len() + kept).collect();
     if rng.below(3) == 0 {
         // The new length reached the disk, but the last blocks did not.
         let lost = rng.below(kept + 1);

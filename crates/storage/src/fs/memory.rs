@@ -12,8 +12,8 @@ use super::{DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile};
 
 /// Files in memory. Clones share them.
 ///
-/// The cost of an operation depends on the path and its directory, not on the number of all files. Deleting a large directory does not
-/// block operations on other paths for long.
+/// The cost of an operation depends on the path and its directory, not on the number of all files.
+/// Deleting a large directory does not block operations on other paths for long.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryFileSystem {
     names: Arc<Mutex<Names>>,
@@ -157,8 +157,11 @@ impl FileSystem for MemoryFileSystem {
         let mut names = self.names.lock();
         let mut parent = &mut names.root;
         for name in components(dir) {
-            let node = parent.entry(name.to_owned()).or_insert_with(|| MemoryNode::Dir(Directory::new()));
-            let MemoryNode::Dir(next) = node else { return Err(io::ErrorKind::NotADirectory.into()) };
+            let node =
+                parent.entry(name.to_owned()).or_insert_with(|| MemoryNode::Dir(Directory::new()));
+            let MemoryNode::Dir(next) = node else {
+                return Err(io::ErrorKind::NotADirectory.into());
+            };
             parent = next;
         }
         Ok(())
@@ -193,7 +196,8 @@ impl FileSystem for MemoryFileSystem {
 
 /// The components of a path after the root.
 fn components(path: &Path) -> impl Iterator<Item = &OsStr> {
-    let names = path.components().filter(|part| !matches!(part, Component::RootDir | Component::CurDir));
+    let names =
+        path.components().filter(|part| !matches!(part, Component::RootDir | Component::CurDir));
     names.map(Component::as_os_str)
 }
 
@@ -226,7 +230,8 @@ impl std::fmt::Debug for MemoryFile {
 impl File for MemoryFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let data = self.data.read();
-        let rest = usize::try_from(offset).ok().and_then(|offset| data.get(offset..)).unwrap_or_default();
+        let rest =
+            usize::try_from(offset).ok().and_then(|offset| data.get(offset..)).unwrap_or_default();
         let len = rest.len().min(buf.len());
         if let (Some(to), Some(from)) = (buf.get_mut(..len), rest.get(..len)) {
             to.copy_from_slice(from);
@@ -235,7 +240,8 @@ impl File for MemoryFile {
     }
 
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
-        let mut at = usize::try_from(offset).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
+        let mut at =
+            usize::try_from(offset).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
         let mut data = self.data.write();
         if data.len() < at {
             data.resize(at, 0);
@@ -312,7 +318,10 @@ mod tests {
         assert_eq!(names(&fs, "a"), [("b".to_owned(), false), ("c".to_owned(), true)]);
         let root = ["a", "a-", "a.b", "ab"];
         for path in ["", "/", "."] {
-            assert_eq!(names(&fs, path).into_iter().map(|(name, _)| name).collect::<Vec<_>>(), root);
+            assert_eq!(
+                names(&fs, path).into_iter().map(|(name, _)| name).collect::<Vec<_>>(),
+                root
+            );
         }
         assert_eq!(kind(fs.list("a/b".as_ref())), io::ErrorKind::NotFound, "a file");
         assert_eq!(kind(fs.list("c".as_ref())), io::ErrorKind::NotFound);
@@ -324,7 +333,10 @@ mod tests {
         let open = fs.open("logs/a-0/log".as_ref(), OpenMode::Read).unwrap();
         open.write_all_at(&mut [IoSlice::new(b"kept")], 0).unwrap();
         fs.rename("logs/a-0".as_ref(), "logs/a-0.x-delete".as_ref()).unwrap();
-        assert_eq!(names(&fs, "logs"), [("a-0.x-delete".to_owned(), true), ("a-01".to_owned(), true)]);
+        assert_eq!(
+            names(&fs, "logs"),
+            [("a-0.x-delete".to_owned(), true), ("a-01".to_owned(), true)]
+        );
         let moved = fs.open("logs/a-0.x-delete/log".as_ref(), OpenMode::Read).unwrap();
         assert_eq!(moved.len().unwrap(), 4, "the same file under another name");
         fs.remove_dir_all("logs/a-0.x-delete".as_ref()).unwrap();

@@ -2,12 +2,13 @@
 //!
 //! - [`RealFileSystem`]: the disk.
 //! - [`MemoryFileSystem`]: a disk in memory.
-//! - [`FaultyFileSystem`]: wraps one of them and injects faults: a full disk, a failed fsync, slow operations, a power cut.
+//! - [`FaultyFileSystem`]: wraps one of them and injects faults: a full disk, a failed fsync, slow
+//!   operations, a power cut.
 //! - [`DiskFaults`]: fewer faults, but cheap enough for long-running brokers.
 //! - [`OpenFileCache`]: limits the number of open files.
 //!
-//! All reads and writes have an offset, so files have no cursor that threads would have to share. After a failed write, the caller writes
-//! again at the same offset.
+//! All reads and writes have an offset, so files have no cursor that threads would have to share.
+//! After a failed write, the caller writes again at the same offset.
 
 mod disk_faults;
 mod faulty;
@@ -79,10 +80,12 @@ pub trait File: Debug + Send + Sync {
     /// An error of the operating system.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Writes all of `parts`, in order, from `offset` on. After an error, a part of the data may have been written.
+    /// Writes all of `parts`, in order, from `offset` on. After an error, a part of the data may
+    /// have been written.
     ///
     /// # Errors
-    /// [`io::ErrorKind::StorageFull`] if the disk is full, or another error of the operating system.
+    /// [`io::ErrorKind::StorageFull`] if the disk is full, or another error of the operating
+    /// system.
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
 
     /// Truncates the file to `len` bytes, or extends it with zeros.
@@ -125,13 +128,16 @@ pub trait File: Debug + Send + Sync {
 
 /// A lock that is released on drop.
 pub trait FileLock: Debug + Send + Sync {
-    /// Makes all files and directories durable that are on the volume of the locked file, including those of other programs (syncfs).
+    /// Makes all files and directories durable that are on the volume of the locked file, including
+    /// those of other programs (syncfs).
     ///
-    /// It is a method of the lock because Linux reports only the write errors since a file was opened.
+    /// It is a method of the lock because Linux reports only the write errors since a file was
+    /// opened.
     ///
     /// # Errors
-    /// [`io::ErrorKind::Unsupported`] if that is not as safe as a sync of each file. Or any write to the volume has failed since the lock
-    /// was taken. In both cases, a sync of each file shows which ones are durable.
+    /// [`io::ErrorKind::Unsupported`] if that is not as safe as a sync of each file. Or any write
+    /// to the volume has failed since the lock was taken. In both cases, a sync of each file shows
+    /// which ones are durable.
     fn sync_volume(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -184,13 +190,15 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Whether a file or directory exists at `path`.
     fn exists(&self, path: &Path) -> bool;
 
-    /// Locks the file at `path`, and creates it if it does not exist. Dropping the result releases the lock.
+    /// Locks the file at `path`, and creates it if it does not exist. Dropping the result releases
+    /// the lock.
     ///
     /// # Errors
     /// [`io::ErrorKind::WouldBlock`] if another process or another part of this one has the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLock>>;
 
-    /// Makes a file occupy exactly `len` bytes of disk space, and creates it if it does not exist. Its content is undefined.
+    /// Makes a file occupy exactly `len` bytes of disk space, and creates it if it does not exist.
+    /// Its content is undefined.
     ///
     /// # Errors
     /// [`io::ErrorKind::StorageFull`] if there is not enough space.
@@ -202,18 +210,20 @@ pub trait FileSystem: Debug + Send + Sync {
     }
 }
 
-/// Whether opening a file failed because the process or the machine has too many open files (EMFILE, ENFILE). The disk works, and nothing
-/// was changed.
+/// Whether opening a file failed because the process or the machine has too many open files
+/// (EMFILE, ENFILE). The disk works, and nothing was changed.
 pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| os::TOO_MANY_OPEN_FILES.contains(&code))
 }
 
-/// Whether an operation failed for lack of file descriptors or memory. The disk works, and the next attempt may succeed.
+/// Whether an operation failed for lack of file descriptors or memory. The disk works, and the next
+/// attempt may succeed.
 pub(crate) fn is_transient(error: &io::Error) -> bool {
     is_out_of_descriptors(error) || error.kind() == io::ErrorKind::OutOfMemory
 }
 
-/// Reads up to `len` bytes at `offset`: fewer only at the end of the file. Never allocates more than the size of the file.
+/// Reads up to `len` bytes at `offset`: fewer only at the end of the file. Never allocates more
+/// than the size of the file.
 ///
 /// # Errors
 /// An error of the file.
@@ -222,7 +232,8 @@ pub fn read_up_to(file: &dyn File, offset: u64, len: usize) -> io::Result<Bytes>
     read_exact_len(file, offset, len.min(usize::try_from(available).unwrap_or(usize::MAX)))
 }
 
-/// Like [`read_up_to`], without a check of the file's size. The caller guarantees that the file has at least `len` bytes.
+/// Like [`read_up_to`], without a check of the file's size. The caller guarantees that the file has
+/// at least `len` bytes.
 pub(crate) fn read_exact_len(file: &dyn File, offset: u64, len: usize) -> io::Result<Bytes> {
     if let Some(mut buffer) = ReadBuffer::fitting(len) {
         let read = read_full_at(file, &mut buffer.as_mut()[..len], offset)?;
@@ -234,7 +245,8 @@ pub(crate) fn read_exact_len(file: &dyn File, offset: u64, len: usize) -> io::Re
     Ok(Bytes::from(buf))
 }
 
-/// Fills `buf` from `offset` on. Returns the number of bytes read, which is smaller only at the end of the file.
+/// Fills `buf` from `offset` on. Returns the number of bytes read, which is smaller only at the end
+/// of the file.
 pub(crate) fn read_full_at(file: &dyn File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut read = 0;
     while let Some(rest) = buf.get_mut(read..).filter(|rest| !rest.is_empty()) {
@@ -264,7 +276,8 @@ pub fn read_file(fs: &dyn FileSystem, path: &Path, limit: usize) -> io::Result<B
 
 /// Replaces the content of a file. After a crash, the file has either the old or the new content.
 ///
-/// Writes and syncs `NAME.tmp`, renames it and syncs the directory (Kafka: `Utils.atomicMoveWithFallback`).
+/// Writes and syncs `NAME.tmp`, renames it and syncs the directory (Kafka:
+/// `Utils.atomicMoveWithFallback`).
 ///
 /// # Errors
 /// An error of the file system.
@@ -272,7 +285,8 @@ pub fn write_file_atomically(fs: &dyn FileSystem, path: &Path, content: &[u8]) -
     write_copies_atomically(fs, &[path], OpenMode::CreateEmpty, content)
 }
 
-/// Like [`write_file_atomically`], for several files of one directory with the same content. `mode` must create an empty file.
+/// Like [`write_file_atomically`], for several files of one directory with the same content. `mode`
+/// must create an empty file.
 ///
 /// # Errors
 /// An error of the file system. Some of the files may have the new content then.
@@ -301,7 +315,8 @@ pub fn write_copies_atomically(
     }
 }
 
-/// The next content of a file, under a temporary name. It has the steps of [`write_file_atomically`], so that many files can share a sync.
+/// The next content of a file, under a temporary name. It has the steps of
+/// [`write_file_atomically`], so that many files can share a sync.
 #[derive(Debug)]
 pub(crate) struct StagedFile {
     /// The file to replace.
@@ -311,11 +326,13 @@ pub(crate) struct StagedFile {
 
 impl StagedFile {
     pub(crate) fn write(fs: &dyn FileSystem, path: &Path, content: &[u8]) -> io::Result<Self> {
-        // The temporary name differs from that of `write_file_atomically`, which a concurrent flush may use.
+        // The temporary name differs from that of `write_file_atomically`, which a concurrent flush
+        // may use.
         let mut name = path.as_os_str().to_owned();
         name.push(".staged.tmp");
         let staged = Self { path: path.to_owned(), temporary: name.into() };
-        fs.open(&staged.temporary, OpenMode::CreateEmpty)?.write_all_at(&mut [IoSlice::new(content)], 0)?;
+        fs.open(&staged.temporary, OpenMode::CreateEmpty)?
+            .write_all_at(&mut [IoSlice::new(content)], 0)?;
         Ok(staged)
     }
 
@@ -323,7 +340,8 @@ impl StagedFile {
         fs.open(&self.temporary, OpenMode::ReadWrite)?.sync_all()
     }
 
-    /// Replaces the file. The content must be durable before, and the directory needs a sync afterwards.
+    /// Replaces the file. The content must be durable before, and the directory needs a sync
+    /// afterwards.
     pub(crate) fn rename(&self, fs: &dyn FileSystem) -> io::Result<()> {
         fs.rename(&self.temporary, &self.path)
     }

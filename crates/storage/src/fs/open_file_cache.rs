@@ -1,22 +1,27 @@
 //! [`OpenFileCache`]: limits the number of open files, so that a broker can have more logs than the process may have open files.
 //!
-//! A cached file has a path and, while it is in use, an open handle. If another file needs a handle, the cache closes one that was not used
-//! recently; the next use opens it again. The choice follows the clock algorithm ("second chance"), an approximation of LRU: using a file
-//! only sets a flag, so files share no lock while they are open.
+//! A cached file has a path and, while it is in use, an open handle. If another file needs a
+//! handle, the cache closes one that was not used recently; the next use opens it again. The choice
+//! follows the clock algorithm ("second chance"), an approximation of LRU: using a file only sets a
+//! flag, so files share no lock while they are open.
 //!
-//! A file is opened again by its path. So [`CachedFileSystem`] tracks renames of its files, and opens a file before it is deleted or
-//! replaced. Such a file keeps its handle until its last user drops it.
+//! A file is opened again by its path. So [`CachedFileSystem`] tracks renames of its files, and
+//! opens a file before it is deleted or replaced. Such a file keeps its handle until its last user
+//! drops it.
 //!
 //! All files of a broker must therefore be renamed and deleted through its file system.
 //!
 //! # Write-back errors of a closed file
 //!
-//! The operating system may fail to write a page to disk after the handle was closed. Linux stores that error in the inode, and reports it
-//! to the first `fsync` of any handle, even one that was opened later (since 4.17, see "errseq" in the kernel's documentation). So the next
-//! sync of a file that was closed meanwhile fails as it should. The error is lost only if Linux evicts the inode before that sync.
+//! The operating system may fail to write a page to disk after the handle was closed. Linux stores
+//! that error in the inode, and reports it to the first `fsync` of any handle, even one that was
+//! opened later (since 4.17, see "errseq" in the kernel's documentation). So the next sync of a
+//! file that was closed meanwhile fails as it should. The error is lost only if Linux evicts the
+//! inode before that sync.
 //!
-//! [`FsyncPolicy::EveryBatch`](crate::FsyncPolicy::EveryBatch) is not affected, because it syncs each batch right after the write. The
-//! other policies guarantee nothing for the time between write and sync, and recovery checks the CRC of each batch.
+//! [`FsyncPolicy::EveryBatch`](crate::FsyncPolicy::EveryBatch) is not affected, because it syncs
+//! each batch right after the write. The other policies guarantee nothing for the time between
+//! write and sync, and recovery checks the CRC of each batch.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -29,7 +34,8 @@ use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard, RwLockW
 
 use super::memory::join;
 use super::{
-    DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem, is_out_of_descriptors,
+    DirEntry, File, FileLock, FileSystem, OpenMode, SharedFile, SharedFileSystem,
+    is_out_of_descriptors,
 };
 
 /// Limits the open files of all file systems that it wraps. Clones share the limit.
@@ -71,7 +77,8 @@ impl SlotState {
     }
 }
 
-/// An open file. The fields are dropped in this order, so the entry in the ring is free only when the file is closed.
+/// An open file. The fields are dropped in this order, so the entry in the ring is free only when
+/// the file is closed.
 #[derive(Debug)]
 struct OpenFileHandle {
     file: SharedFile,
@@ -93,13 +100,20 @@ impl Drop for RingEntry {
 }
 
 impl OpenFileCache {
-    /// Creates a cache for `capacity` open files. It exceeds the limit only if all of them are in use at the same moment, or deleted.
+    /// Creates a cache for `capacity` open files. It exceeds the limit only if all of them are in
+    /// use at the same moment, or deleted.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
-        Self(Arc::new(Mutex::new(HandleRing { capacity, entries: Vec::new(), free: Vec::new(), hand: 0 })))
+        Self(Arc::new(Mutex::new(HandleRing {
+            capacity,
+            entries: Vec::new(),
+            free: Vec::new(),
+            hand: 0,
+        })))
     }
 
-    /// Wraps a file system to limit its open files. A file system that uses no file descriptors is returned unchanged.
+    /// Wraps a file system to limit its open files. A file system that uses no file descriptors is
+    /// returned unchanged.
     #[must_use]
     pub fn wrap(&self, inner: SharedFileSystem) -> SharedFileSystem {
         if !inner.uses_descriptors() {
@@ -140,8 +154,8 @@ impl OpenFileCache {
         Ok(OpenFileHandle { file: self.with_descriptor(open)?, _entry: entry })
     }
 
-    /// Runs an operation that needs a file descriptor. If the process has none left, for example because of many sockets, closes cached
-    /// files until the operation succeeds.
+    /// Runs an operation that needs a file descriptor. If the process has none left, for example
+    /// because of many sockets, closes cached files until the operation succeeds.
     fn with_descriptor<T>(&self, attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
         loop {
             match attempt() {
@@ -183,8 +197,8 @@ impl HandleRing {
         self.entries.get_mut(id.0).and_then(Option::take)
     }
 
-    /// Takes the handle of a file that was not used since the last round. `None` if all files are in use. The caller must drop the handle
-    /// after unlocking the ring.
+    /// Takes the handle of a file that was not used since the last round. `None` if all files are
+    /// in use. The caller must drop the handle after unlocking the ring.
     fn evict(&mut self) -> Option<OpenFileHandle> {
         // Go around twice, because the first round may do nothing but reset the flags.
         for _ in 0..2 * self.entries.len() {
@@ -215,7 +229,8 @@ struct CachedFiles {
 
 /// The files in use, by path. A file that was opened twice has two entries.
 ///
-/// Lock order: a slot's state, then the paths. The callers do not open, rename and delete the same path at the same time.
+/// Lock order: a slot's state, then the paths. The callers do not open, rename and delete the same
+/// path at the same time.
 #[derive(Debug, Default)]
 struct OpenPaths(Mutex<BTreeMap<PathBuf, Vec<Arc<RingSlot>>>>);
 
@@ -248,14 +263,16 @@ impl CachedFiles {
     fn open_again(&self, slot: &Arc<RingSlot>, path: &Path) -> io::Result<OpenFileHandle> {
         let mode = if slot.can_write { OpenMode::ReadWrite } else { OpenMode::Read };
         self.cache.open(slot, || self.inner.open(path, mode)).map_err(|error| match error.kind() {
-            // The file existed, and its caller still uses it, so this is a disk error and not a wrong path.
+            // The file existed, and its caller still uses it, so this is a disk error and not a
+            // wrong path.
             io::ErrorKind::NotFound => removed_by_another_process(),
             _ => error,
         })
     }
 
-    /// Opens files before they are deleted or replaced, so that their users can continue. If a file cannot be opened for lack of file
-    /// descriptors, its users lose it: deleting must work then, too.
+    /// Opens files before they are deleted or replaced, so that their users can continue. If a file
+    /// cannot be opened for lack of file descriptors, its users lose it: deleting must work then,
+    /// too.
     fn keep_open(&self, slots: &[Arc<RingSlot>], states: &mut [RwLockWriteGuard<'_, SlotState>]) {
         for (slot, state) in slots.iter().zip(states).filter(|(_, state)| state.handle.is_none()) {
             state.handle = self.open_again(slot, &state.path).ok();
@@ -263,7 +280,11 @@ impl CachedFiles {
     }
 
     /// Marks files as deleted.
-    fn mark_deleted(&self, slots: &[Arc<RingSlot>], states: &mut [RwLockWriteGuard<'_, SlotState>]) {
+    fn mark_deleted(
+        &self,
+        slots: &[Arc<RingSlot>],
+        states: &mut [RwLockWriteGuard<'_, SlotState>],
+    ) {
         for (slot, state) in slots.iter().zip(states) {
             self.names.remove(&state.path, slot);
             state.has_name = false;
@@ -318,7 +339,8 @@ impl FileSystem for CachedFileSystem {
         self.0.inner.rename(from, to)?;
         self.0.mark_deleted(&replaced, &mut replaced_states);
         for (slot, state) in moved.iter().zip(&mut moved_states) {
-            let path = state.path.strip_prefix(from).map_or_else(|_| to.to_owned(), |rest| join(to, rest));
+            let path =
+                state.path.strip_prefix(from).map_or_else(|_| to.to_owned(), |rest| join(to, rest));
             self.0.names.remove(&state.path, slot);
             self.0.names.insert(&path, slot);
             state.path = path;
@@ -373,7 +395,8 @@ impl CachedFile {
         loop {
             state = match RwLockReadGuard::try_map(state, SlotState::file) {
                 Ok(file) => {
-                    // Check first: an unconditional store would slow down readers on other processors.
+                    // Check first: an unconditional store would slow down readers on other
+                    // processors.
                     if !self.slot.was_used.load(Ordering::Relaxed) {
                         self.slot.was_used.store(true, Ordering::Relaxed);
                     }
@@ -423,8 +446,8 @@ impl File for CachedFile {
 
     fn write_all_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.handle()?.write_all_at(parts, offset)?;
-        // After `rm -rf`, a write to an open file still succeeds, but no restart would find it. A file that was removed through this cache
-        // is different: its users may continue.
+        // After `rm -rf`, a write to an open file still succeeds, but no restart would find it. A
+        // file that was removed through this cache is different: its users may continue.
         let state = self.slot.state.read();
         if state.has_name && state.file().is_some_and(|file| file.is_deleted()) {
             return Err(removed_by_another_process());
@@ -573,7 +596,11 @@ mod tests {
     }
 
     /// Runs an action. Returns whether it succeeded, and the content of all open files afterwards.
-    fn apply(fs: &SharedFileSystem, files: &mut Vec<SharedFile>, action: &Action) -> (bool, Vec<String>) {
+    fn apply(
+        fs: &SharedFileSystem,
+        files: &mut Vec<SharedFile>,
+        action: &Action,
+    ) -> (bool, Vec<String>) {
         let path = |number: &usize| Path::new(PATHS[*number]);
         let done = match action {
             Action::Open(at) => match fs.open(path(at), OpenMode::Create) {

@@ -1,6 +1,7 @@
 //! [`ReadBuffer`]: reused memory for the reads of consumers and followers that are behind.
 //!
-//! Allocating and zeroing a new buffer, with its page faults, costs more than reading and sending the data.
+//! Allocating and zeroing a new buffer, with its page faults, costs more than reading and sending
+//! the data.
 
 use parking_lot::Mutex;
 
@@ -11,7 +12,8 @@ const SPARE_MAX: usize = 8;
 
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// May contain the bytes of an earlier read, even from another topic. So return only the part that was written.
+/// May contain the bytes of an earlier read, even from another topic. So return only the part that
+/// was written.
 pub(super) struct ReadBuffer(Vec<u8>);
 
 impl ReadBuffer {

@@ -1,11 +1,14 @@
-//! Appends: as the leader, which assigns offsets, and as a follower, which keeps the leader's offsets.
+//! Appends: as the leader, which assigns offsets, and as a follower, which keeps the leader's
+//! offsets.
 
 use std::io::IoSlice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use milena_protocol::records::{BatchHeader, EndTransactionMarker, NO_TIMESTAMP, RecordBatch, TimestampType};
+use milena_protocol::records::{
+    BatchHeader, EndTransactionMarker, NO_TIMESTAMP, RecordBatch, TimestampType,
+};
 
 use super::Log;
 use super::validate::{
@@ -20,8 +23,8 @@ use crate::segment::LogSegment;
 /// The bytes of a batch that the leader overwrites: base offset, length, leader epoch.
 const PREFIX_BYTES: usize = 16;
 
-/// Largest distance between the base offset of a segment and its first batch. Index entries can address 2³¹ offsets; half of them remain
-/// for the batches.
+/// Largest distance between the base offset of a segment and its first batch. Index entries can
+/// address 2³¹ offsets; half of them remain for the batches.
 pub(super) const MAX_GAP_IN_SEGMENT: i64 = 1 << 30;
 
 /// The result of an append.
@@ -37,7 +40,8 @@ pub struct LogAppendInfo {
     pub max_timestamp: i64,
     /// The log start offset.
     pub log_start_offset: i64,
-    /// Whether the batch is a duplicate. Nothing was written; the offsets are those of the existing batch.
+    /// Whether the batch is a duplicate. Nothing was written; the offsets are those of the existing
+    /// batch.
     pub duplicate: bool,
     /// Number of bytes written to the log.
     pub size_in_bytes: usize,
@@ -58,14 +62,16 @@ impl Log {
         self.append_validated(ValidatedRecords::new(records, origin)?, leader_epoch, now_ms)
     }
 
-    /// Appends batches as the leader: assigns the next offsets and `leader_epoch`, and syncs if the [`FsyncPolicy`] requires it. The
-    /// content of the batches is written without a copy, except with LogAppendTime, which changes their checksum.
+    /// Appends batches as the leader: assigns the next offsets and `leader_epoch`, and syncs if the
+    /// [`FsyncPolicy`] requires it. The content of the batches is written without a copy, except
+    /// with LogAppendTime, which changes their checksum.
     ///
-    /// If a batch repeats one of the producer's last five, nothing is written. The result has the offsets of the existing batch.
+    /// If a batch repeats one of the producer's last five, nothing is written. The result has the
+    /// offsets of the existing batch.
     ///
     /// # Errors
-    /// An invalid batch, with its [`ErrorKind`](crate::ErrorKind); nothing was appended. Or a storage error: nothing was appended, or the
-    /// log is poisoned.
+    /// An invalid batch, with its [`ErrorKind`](crate::ErrorKind); nothing was appended. Or a
+    /// storage error: nothing was appended, or the log is poisoned.
     pub fn append_validated(
         &mut self,
         records: ValidatedRecords,
@@ -76,7 +82,8 @@ impl Log {
         records.check_config(&self.config, now_ms)?;
         let ValidatedRecords { mut batches, origin, check, .. } = records;
         let duplicate = match self.check_producers(&batches, origin, check) {
-            // The batch may be a retry of one that was written before the log was opened, so load the older batches from the log.
+            // The batch may be a retry of one that was written before the log was opened, so load
+            // the older batches from the log.
             Err(StorageError::OutOfOrderSequence { .. }) if self.read_older_batches()? => {
                 self.check_producers(&batches, origin, check)?
             }
@@ -97,31 +104,39 @@ impl Log {
             let mut header = *batch.header();
             header.base_offset = next_offset;
             header.partition_leader_epoch = leader_epoch;
-            next_offset = next_offset
-                .checked_add(i64::from(header.last_offset_delta) + 1)
-                .ok_or_else(|| StorageError::InvalidState("the log has no offsets left".to_owned()))?;
+            next_offset =
+                next_offset.checked_add(i64::from(header.last_offset_delta) + 1).ok_or_else(
+                    || StorageError::InvalidState("the log has no offsets left".to_owned()),
+                )?;
             headers.push(header);
         }
         let info = self.append(&batches, &headers, now_ms)?;
         Ok(LogAppendInfo { log_append_time, ..info })
     }
 
-    /// Appends batches that a follower has fetched. Keeps their offsets and leader epochs, and rejects only corrupt batches. Ignores a
-    /// truncated batch at the end. `None` if there was no complete batch.
+    /// Appends batches that a follower has fetched. Keeps their offsets and leader epochs, and
+    /// rejects only corrupt batches. Ignores a truncated batch at the end. `None` if there was no
+    /// complete batch.
     ///
-    /// The first batch may start before the end of an empty log: DeleteRecords can move the leader's log start offset into a batch. The
-    /// whole batch is stored, and the log start offset stays (Kafka: `Partition.appendRecordsToFollowerOrFutureReplica`).
+    /// The first batch may start before the end of an empty log: DeleteRecords can move the
+    /// leader's log start offset into a batch. The whole batch is stored, and the log start offset
+    /// stays (Kafka: `Partition.appendRecordsToFollowerOrFutureReplica`).
     ///
     /// # Errors
     /// [`StorageError::UnexpectedAppendOffset`] for offsets that the log already has; otherwise as
     /// [`append_as_leader`](Self::append_as_leader).
-    pub fn append_as_follower(&mut self, records: Bytes, now_ms: i64) -> Result<Option<LogAppendInfo>> {
+    pub fn append_as_follower(
+        &mut self,
+        records: Bytes,
+        now_ms: i64,
+    ) -> Result<Option<LogAppendInfo>> {
         self.check_not_poisoned()?;
         let batches = parse_batches(records, true)?;
         let headers: Vec<_> = batches.iter().map(|batch| *batch.header()).collect();
         let Some(first) = headers.first() else { return Ok(None) };
         let (start, mut end) = (self.log_start_offset(), self.log_end_offset());
-        let starts_within_batch = start == end && (first.base_offset..first.next_offset()).contains(&start);
+        let starts_within_batch =
+            start == end && (first.base_offset..first.next_offset()).contains(&start);
         if starts_within_batch {
             end = first.base_offset;
         }
@@ -140,16 +155,18 @@ impl Log {
         Ok(Some(LogAppendInfo { log_start_offset, ..appended }))
     }
 
-    /// Adds an epoch that starts at the log end offset. A new leader must call it even if it appends nothing: otherwise followers with
-    /// records of an epoch in between would not truncate them (Kafka: `UnifiedLog.maybeAssignEpochStartOffset`).
+    /// Adds an epoch that starts at the log end offset. A new leader must call it even if it
+    /// appends nothing: otherwise followers with records of an epoch in between would not truncate
+    /// them (Kafka: `UnifiedLog.maybeAssignEpochStartOffset`).
     ///
-    /// Call it whenever the broker becomes the leader, because epochs without records are not written to the file. A truncation that
-    /// removes no records still removes such an epoch.
+    /// Call it whenever the broker becomes the leader, because epochs without records are not
+    /// written to the file. A truncation that removes no records still removes such an epoch.
     pub fn assign_leader_epoch(&self, leader_epoch: i32) {
         self.shared.leader_epochs.write().assign(leader_epoch, self.log_end_offset());
     }
 
-    /// Whether [`append_as_leader`](Self::append_as_leader) may take much longer than a copy into memory.
+    /// Whether [`append_as_leader`](Self::append_as_leader) may take much longer than a copy into
+    /// memory.
     #[must_use]
     pub fn leader_append_may_wait(&self, records: &[u8], now_ms: i64) -> bool {
         // A batch that cannot be parsed is rejected at once.
@@ -159,7 +176,8 @@ impl Log {
             || self.append_may_wait(records.len(), &header, now_ms)
     }
 
-    /// Like [`leader_append_may_wait`](Self::leader_append_may_wait), for [`append_as_follower`](Self::append_as_follower).
+    /// Like [`leader_append_may_wait`](Self::leader_append_may_wait), for
+    /// [`append_as_follower`](Self::append_as_follower).
     #[must_use]
     pub fn follower_append_may_wait(&self, records: &[u8], now_ms: i64) -> bool {
         let (mut rest, mut last) = (records, None);
@@ -185,7 +203,8 @@ impl Log {
             || recovery_point < self.flush_state.checkpointed_point
     }
 
-    /// Appends for leader and follower. `headers` are the headers of `batches` with their final offsets.
+    /// Appends for leader and follower. `headers` are the headers of `batches` with their final
+    /// offsets.
     fn append(
         &mut self,
         batches: &[RecordBatch],
@@ -206,7 +225,8 @@ impl Log {
                 self.update_producer(batch, header)?;
             }
         }
-        let max_timestamp = headers.iter().map(|header| header.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
+        let max_timestamp =
+            headers.iter().map(|header| header.max_timestamp).max().unwrap_or(NO_TIMESTAMP);
         self.sync_and_publish(last.next_offset())?;
         Ok(LogAppendInfo {
             first_offset: first.base_offset,
@@ -219,9 +239,9 @@ impl Log {
         })
     }
 
-    /// The base offset for a new segment. It is the log end offset, because recovery takes a gap between two segments for lost data. The
-    /// exception is a follower of a compacted log that gets a batch too far ahead for an index entry to address: its segment starts at that
-    /// batch.
+    /// The base offset for a new segment. It is the log end offset, because recovery takes a gap
+    /// between two segments for lost data. The exception is a follower of a compacted log that gets
+    /// a batch too far ahead for an index entry to address: its segment starts at that batch.
     fn next_segment_base(&self, first: &BatchHeader, last: &BatchHeader) -> i64 {
         let end = self.log_end_offset();
         let is_near = first.base_offset.saturating_sub(end) <= MAX_GAP_IN_SEGMENT
@@ -229,14 +249,17 @@ impl Log {
         if is_near { end } else { first.base_offset }
     }
 
-    /// Adds the leader epochs of the batches. Most appends have the latest epoch and need no write lock, which would block readers.
+    /// Adds the leader epochs of the batches. Most appends have the latest epoch and need no write
+    /// lock, which would block readers.
     fn assign_epochs(&self, headers: &[BatchHeader]) {
         let latest = self.leader_epochs().latest_epoch();
         if headers.iter().all(|header| Some(header.partition_leader_epoch) == latest) {
             return;
         }
         let mut epochs = self.shared.leader_epochs.write();
-        headers.iter().for_each(|header| epochs.assign(header.partition_leader_epoch, header.base_offset));
+        headers
+            .iter()
+            .for_each(|header| epochs.assign(header.partition_leader_epoch, header.base_offset));
     }
 
     fn write(&mut self, batches: &[RecordBatch], headers: &[BatchHeader]) -> Result<()> {
@@ -256,8 +279,8 @@ impl Log {
         }
     }
 
-    /// Makes an append visible to readers, after the sync that the [`FsyncPolicy`] requires. So no client acts on a record that a crash
-    /// could lose.
+    /// Makes an append visible to readers, after the sync that the [`FsyncPolicy`] requires. So no
+    /// client acts on a record that a crash could lose.
     fn sync_and_publish(&mut self, end: i64) -> Result<()> {
         let every_batch = self.fsync == FsyncPolicy::EveryBatch;
         if every_batch {
@@ -276,13 +299,16 @@ impl Log {
 
     /// Starts a new segment at `base_offset`.
     ///
-    /// With `EveryBatch`, it first syncs the old segment, its indexes and the directory, because the next append moves the recovery point
-    /// past the old segment.
+    /// With `EveryBatch`, it first syncs the old segment, its indexes and the directory, because
+    /// the next append moves the recovery point past the old segment.
     pub(super) fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
         self.active.seal()?;
         self.take_snapshot()?;
-        // The snapshot has synced the directory, so a power cut cannot keep the marker and lose the first segment.
-        self.set_start_marker(self.shared.segments().first().map_or(0, |first| first.base_offset()))?;
+        // The snapshot has synced the directory, so a power cut cannot keep the marker and lose the
+        // first segment.
+        self.set_start_marker(
+            self.shared.segments().first().map_or(0, |first| first.base_offset()),
+        )?;
         if self.fsync == FsyncPolicy::EveryBatch {
             let synced = self.active.sync();
             self.poison_on_error(synced)?;
@@ -300,7 +326,8 @@ impl Log {
         self.remove_stray_snapshots()
     }
 
-    /// Checks each batch against the state of its producer. Returns the existing batch if one is a duplicate.
+    /// Checks each batch against the state of its producer. Returns the existing batch if one is a
+    /// duplicate.
     fn check_producers(
         &self,
         batches: &[RecordBatch],
@@ -333,11 +360,13 @@ impl Log {
         }
     }
 
-    /// Begins the verification of a transactional batch. An unknown producer must then start with `first_sequence`, or a lower one.
+    /// Begins the verification of a transactional batch. An unknown producer must then start with
+    /// `first_sequence`, or a lower one.
     ///
     /// # Errors
-    /// [`StorageError::InvalidProducerEpoch`] if the log knows a newer epoch. The append would notice that too, but by then the producer
-    /// may have expired, and the fenced batch would become a part of the producer's next transaction.
+    /// [`StorageError::InvalidProducerEpoch`] if the log knows a newer epoch. The append would
+    /// notice that too, but by then the producer may have expired, and the fenced batch would
+    /// become a part of the producer's next transaction.
     pub fn begin_verification(
         &mut self,
         producer_id: i64,
@@ -354,7 +383,9 @@ impl Log {
                     current_epoch,
                 });
             }
-            Some(entry) => producer_epoch > entry.producer_epoch || entry.current_txn_first_offset.is_none(),
+            Some(entry) => {
+                producer_epoch > entry.producer_epoch || entry.current_txn_first_offset.is_none()
+            }
             None => true,
         };
         Ok(VerificationGuard {
@@ -371,20 +402,27 @@ impl Log {
         check: Option<TransactionCheck>,
     ) -> Result<()> {
         let BatchHeader { producer_id, producer_epoch, attributes, .. } = *batch.header();
-        if let Some(TransactionCheck::NoMarkerSince(guard) | TransactionCheck::KnowsMarkersSince(guard)) =
-            check
+        if let Some(
+            TransactionCheck::NoMarkerSince(guard) | TransactionCheck::KnowsMarkersSince(guard),
+        ) = check
             && (self.producer_state.last_forgotten_marker >= Some(guard.log_end_offset)
                 || guard.truncations != self.truncations)
         {
             return Err(StorageError::StaleVerification { producer_id });
         }
         let Some(entry) = self.producer_state.last_entry(producer_id) else { return Ok(()) };
-        let (current_epoch, is_open) = (entry.producer_epoch, entry.current_txn_first_offset.is_some());
+        let (current_epoch, is_open) =
+            (entry.producer_epoch, entry.current_txn_first_offset.is_some());
         let must_bump = is_open && check == Some(TransactionCheck::MarkerBumpsEpoch);
         if producer_epoch < current_epoch || (must_bump && producer_epoch == current_epoch) {
-            return Err(StorageError::InvalidProducerEpoch { producer_id, producer_epoch, current_epoch });
+            return Err(StorageError::InvalidProducerEpoch {
+                producer_id,
+                producer_epoch,
+                current_epoch,
+            });
         }
-        if let Some(EndTransactionMarker { coordinator_epoch, .. }) = EndTransactionMarker::from_batch(batch)
+        if let Some(EndTransactionMarker { coordinator_epoch, .. }) =
+            EndTransactionMarker::from_batch(batch)
             && coordinator_epoch < entry.coordinator_epoch
         {
             return Err(StorageError::CoordinatorFenced {
@@ -404,8 +442,13 @@ impl Log {
         Ok(())
     }
 
-    /// Updates producer state and transactions for a batch that was written. `header` has its final offsets.
-    pub(super) fn update_producer(&mut self, batch: &RecordBatch, header: &BatchHeader) -> Result<()> {
+    /// Updates producer state and transactions for a batch that was written. `header` has its final
+    /// offsets.
+    pub(super) fn update_producer(
+        &mut self,
+        batch: &RecordBatch,
+        header: &BatchHeader,
+    ) -> Result<()> {
         if !batch.is_control() {
             if self.producer_state.update_data(header) {
                 self.shared.unstable.begin(header.base_offset);

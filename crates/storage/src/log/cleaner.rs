@@ -1,18 +1,23 @@
 //! Log compaction: keeps only the last record of each key (Kafka: `LogCleaner`, `Cleaner`).
 //!
-//! A pass reads the dirty part of the log, which is new since the last pass, and builds a map from each key to its last offset. Then it
-//! rewrites all segments up to there without the replaced records, and merges small ones. It replaces the segments in the log one by one,
-//! oldest first. Records keep their offsets.
+//! A pass reads the dirty part of the log, which is new since the last pass, and builds a map from
+//! each key to its last offset. Then it rewrites all segments up to there without the replaced
+//! records, and merges small ones. It replaces the segments in the log one by one, oldest first.
+//! Records keep their offsets.
 //!
 //! The order matters: after a crash, a value could otherwise remain whose tombstone is gone.
 //!
-//! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Three kinds of batches stay as headers without
-//! records: those with the last sequence number of a producer, those that begin a leader epoch, and those at the end of a segment, because
-//! recovery takes a gap between segments for lost data. The active segment and records from the last stable offset on are not compacted.
+//! Tombstones stay for `delete.retention.ms` after the first pass that reads them (KIP-534). Three
+//! kinds of batches stay as headers without records: those with the last sequence number of a
+//! producer, those that begin a leader epoch, and those at the end of a segment, because recovery
+//! takes a gap between segments for lost data. The active segment and records from the last stable
+//! offset on are not compacted.
 //!
-//! Aborted records are removed. A marker stays for `delete.retention.ms` after the last batch of its transaction is gone.
+//! Aborted records are removed. A marker stays for `delete.retention.ms` after the last batch of
+//! its transaction is gone.
 //!
-//! The log is locked only to read and to change its list of segments. Reads and appends continue during a pass.
+//! The log is locked only to read and to change its list of segments. Reads and appends continue
+//! during a pass.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
@@ -45,7 +50,8 @@ pub struct Cleanable {
     pub first_uncleanable: i64,
 }
 
-/// A compaction pass. [`next_group`](Self::next_group) writes new segments, [`Log::swap_in`] replaces the old ones.
+/// A compaction pass. [`next_group`](Self::next_group) writes new segments, [`Log::swap_in`]
+/// replaces the old ones.
 #[derive(Debug)]
 pub struct CompactionPass {
     fs: SharedFileSystem,
@@ -61,20 +67,25 @@ pub struct CompactionPass {
     last_offsets_of_producers: BTreeMap<i64, i64>,
     /// The offsets at which a new leader has taken over.
     ///
-    /// Recovery and followers learn the epochs from the batches. Suppose that epoch 6 begins at offset 7, and compaction removes offsets
-    /// 7 to 15. A replica that reads this log would believe the previous epoch ends at 16. As the leader, it would then let a former leader
-    /// keep an uncommitted record at offset 7, and the replicas would differ forever.
+    /// Recovery and followers learn the epochs from the batches. Suppose that epoch 6 begins at
+    /// offset 7, and compaction removes offsets 7 to 15. A replica that reads this log would
+    /// believe the previous epoch ends at 16. As the leader, it would then let a former leader keep
+    /// an uncommitted record at offset 7, and the replicas would differ forever.
     epoch_starts: BTreeSet<i64>,
     transactions: CleanedTransactions,
     truncations: u64,
 }
 
 impl Log {
-    /// Returns what can be compacted, if it is worth a pass: the dirty ratio is above `min.cleanable.dirty.ratio`, or a record is older
-    /// than `max.compaction.lag.ms` (Kafka: `LogCleanerManager.grabFilthiestCompactedLog`).
+    /// Returns what can be compacted, if it is worth a pass: the dirty ratio is above
+    /// `min.cleanable.dirty.ratio`, or a record is older than `max.compaction.lag.ms` (Kafka:
+    /// `LogCleanerManager.grabFilthiestCompactedLog`).
     #[must_use]
     pub fn cleanable(&self, now_ms: i64, high_watermark: i64) -> Option<Cleanable> {
-        if !self.config.cleanup_policy.compact || self.poisoned.is_some() || self.compaction_state.disabled {
+        if !self.config.cleanup_policy.compact
+            || self.poisoned.is_some()
+            || self.compaction_state.disabled
+        {
             return None;
         }
         let first_dirty = self.first_dirty_offset();
@@ -84,7 +95,9 @@ impl Log {
         }
         let segments = self.shared.segments();
         let (mut clean, mut dirty, mut oldest) = (0, 0, None);
-        for segment in segments.iter().take_while(|segment| segment.base_offset() < first_uncleanable) {
+        for segment in
+            segments.iter().take_while(|segment| segment.base_offset() < first_uncleanable)
+        {
             if segment.next_offset() <= first_dirty {
                 clean += segment.size();
             } else {
@@ -96,13 +109,15 @@ impl Log {
             return None;
         }
         let dirty_ratio = dirty as f64 / (clean + dirty) as f64;
-        let overdue =
-            oldest.is_some_and(|oldest| now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms);
+        let overdue = oldest.is_some_and(|oldest| {
+            now_ms.saturating_sub(oldest) > self.config.max_compaction_lag_ms
+        });
         let is_enough = dirty_ratio > self.config.min_cleanable_dirty_ratio || overdue;
         is_enough.then_some(Cleanable { dirty_ratio, first_dirty, first_uncleanable })
     }
 
-    /// Offset of the first record that no pass has read. The caller saves it in a checkpoint, and passes it back when it opens the log.
+    /// Offset of the first record that no pass has read. The caller saves it in a checkpoint, and
+    /// passes it back when it opens the log.
     #[must_use]
     pub fn first_dirty_offset(&self) -> i64 {
         let (start, end) = (self.log_start_offset(), self.log_end_offset());
@@ -123,20 +138,27 @@ impl Log {
         }
         let segments = self.shared.segments();
         let too_young = segments.iter().find(|segment| {
-            segment.next_offset() > first_dirty && segment.newest_timestamp() > now_ms.saturating_sub(lag)
+            segment.next_offset() > first_dirty
+                && segment.newest_timestamp() > now_ms.saturating_sub(lag)
         });
         too_young.map_or(bound, |segment| bound.min(segment.base_offset()))
     }
 
     /// Starts a pass. The caller continues with [`CompactionPass::read`], without locking the log.
     #[must_use]
-    pub fn begin_compaction(&self, cleanable: Cleanable, now_ms: i64) -> (CompactionPass, SegmentsToRead) {
+    pub fn begin_compaction(
+        &self,
+        cleanable: Cleanable,
+        now_ms: i64,
+    ) -> (CompactionPass, SegmentsToRead) {
         let segments = self.shared.segments();
-        let cleaned = segments.iter().filter(|segment| segment.base_offset() < cleanable.first_uncleanable);
-        let last_offsets_of_producers = self.producer_state.producers().filter_map(|(id, entry)| {
-            let last = entry.batches.back().map(|batch| batch.last_offset);
-            Some((id, last.or(entry.last_marker_offset)?))
-        });
+        let cleaned =
+            segments.iter().filter(|segment| segment.base_offset() < cleanable.first_uncleanable);
+        let last_offsets_of_producers =
+            self.producer_state.producers().filter_map(|(id, entry)| {
+                let last = entry.batches.back().map(|batch| batch.last_offset);
+                Some((id, last.or(entry.last_marker_offset)?))
+            });
         let epochs = self.leader_epochs();
         let leader_changes = epochs.entries().iter().filter(|entry| entry.epoch > 0);
         let epoch_starts = leader_changes.map(|entry| entry.start_offset).collect();
@@ -178,7 +200,8 @@ pub struct SegmentsToRead {
 }
 
 impl CompactionPass {
-    /// Builds the map from keys to their last offsets, up to the limit for its memory (Kafka: `Cleaner.buildOffsetMap`).
+    /// Builds the map from keys to their last offsets, up to the limit for its memory (Kafka:
+    /// `Cleaner.buildOffsetMap`).
     ///
     /// # Errors
     /// Storage errors, or a batch that cannot be decompressed.
@@ -226,10 +249,12 @@ impl CompactionPass {
         self.latest_offset + 1
     }
 
-    /// Writes the next group of segments as one new segment. Skips groups that would not change. `None` at the end.
+    /// Writes the next group of segments as one new segment. Skips groups that would not change.
+    /// `None` at the end.
     ///
     /// # Errors
-    /// Storage errors. Files of a failed write are deleted by the next pass, or when the log is opened.
+    /// Storage errors. Files of a failed write are deleted by the next pass, or when the log is
+    /// opened.
     pub fn next_group(&mut self) -> Result<Option<CleanedGroup>> {
         while let Some(old) = self.groups.next() {
             if self.write(&old)? {
@@ -240,7 +265,8 @@ impl CompactionPass {
         Ok(None)
     }
 
-    /// Writes one segment from the segments in `old`. Returns false, and deletes the file, if the content would not change.
+    /// Writes one segment from the segments in `old`. Returns false, and deletes the file, if the
+    /// content would not change.
     fn write(&mut self, old: &[Arc<LogSegment>]) -> Result<bool> {
         let (Some(first), Some(last)) = (old.first(), old.last()) else { return Ok(false) };
         let (base, end) = (first.base_offset(), last.next_offset());
@@ -250,13 +276,15 @@ impl CompactionPass {
             cleaned.txn_index.load(&*self.fs)?;
         }
         let interval = u64::try_from(self.config.index_interval_bytes).unwrap_or(0);
-        let mut writer = SegmentWriter { segment: &cleaned, interval, batches: Vec::new(), bytes: 0 };
+        let mut writer =
+            SegmentWriter { segment: &cleaned, interval, batches: Vec::new(), bytes: 0 };
         let mut differs = old.len() > 1;
         for segment in old {
             let mut scanner = segment.scan_from(segment.base_offset())?;
             while let Some(scanned) = scanner.next()? {
                 let batch = scanner.read(&scanned)?;
-                // Check first: a rewritten batch gets a new checksum, which would hide a corruption.
+                // Check first: a rewritten batch gets a new checksum, which would hide a
+                // corruption.
                 batch.check_crc()?;
                 let cleaned_batch = self.clean_batch(&batch, end)?;
                 differs |= cleaned_batch != CleanedBatch::Unchanged;
@@ -282,7 +310,8 @@ impl CompactionPass {
         Ok(differs)
     }
 
-    /// Removes obsolete records from a batch of segments that end before `end` (Kafka: `Cleaner.cleanInto`).
+    /// Removes obsolete records from a batch of segments that end before `end` (Kafka:
+    /// `Cleaner.cleanInto`).
     fn clean_batch(&self, batch: &RecordBatch, end: i64) -> Result<CleanedBatch> {
         let header = batch.header();
         if header.base_offset > self.latest_offset
@@ -306,11 +335,12 @@ impl CompactionPass {
             Retained::All => header.record_count == 0,
             Retained::None => true,
         };
-        // Keep the end of a segment, so that there is no gap between segments. Keep the end of the pass, so that consumers reach the
-        // last stable offset.
+        // Keep the end of a segment, so that there is no gap between segments. Keep the end of the
+        // pass, so that consumers reach the last stable offset.
         let must_stay = [end, self.end_offset()].contains(&header.next_offset())
             || self.epoch_starts.contains(&header.base_offset)
-            || self.last_offsets_of_producers.get(&header.producer_id) == Some(&header.last_offset());
+            || self.last_offsets_of_producers.get(&header.producer_id)
+                == Some(&header.last_offset());
         Ok(match (is_empty, must_stay) {
             (false, _) => CleanedBatch::Unchanged,
             (true, true) if header.record_count == 0 => CleanedBatch::Unchanged,
@@ -324,7 +354,8 @@ impl CompactionPass {
         if record.offset > self.latest_offset {
             return true;
         }
-        // Drop a record without a key. It was written before compaction was turned on for the topic.
+        // Drop a record without a key. It was written before compaction was turned on for the
+        // topic.
         let Some(key) = &record.key else { return false };
         let is_last = self.map.get(key).is_none_or(|last| record.offset >= last);
         is_last && (record.value.is_some() || !tombstones_may_go)
@@ -367,7 +398,10 @@ impl SegmentWriter<'_> {
 }
 
 /// Groups adjacent segments that fit into one (Kafka: `Cleaner.groupSegmentsBySize`).
-fn group_segments_by_size(segments: Vec<Arc<LogSegment>>, config: &LogConfig) -> Vec<Vec<Arc<LogSegment>>> {
+fn group_segments_by_size(
+    segments: Vec<Arc<LogSegment>>,
+    config: &LogConfig,
+) -> Vec<Vec<Arc<LogSegment>>> {
     let limit = u64::try_from(config.segment_bytes).unwrap_or(0);
     let max_entries = usize::try_from(config.segment_index_bytes).unwrap_or(0) / 12;
     let mut groups: Vec<Vec<Arc<LogSegment>>> = Vec::new();
@@ -405,22 +439,26 @@ pub(super) struct CleanedTransactions {
 
 impl CleanedTransactions {
     pub(super) fn new(aborted: Vec<AbortedTxn>) -> Self {
-        let aborted = aborted.into_iter().map(|entry| ((entry.producer_id, entry.last_offset), entry));
+        let aborted =
+            aborted.into_iter().map(|entry| ((entry.producer_id, entry.last_offset), entry));
         Self { aborted: aborted.collect(), with_batches: BTreeSet::new() }
     }
 
     /// Returns the aborted transaction that a batch or a marker belongs to.
     pub(super) fn find_aborted(&self, header: &BatchHeader) -> Option<AbortedTxn> {
         let (_, next) = self.aborted.range((header.producer_id, header.base_offset)..).next()?;
-        (next.producer_id == header.producer_id && next.first_offset <= header.base_offset).then_some(*next)
+        (next.producer_id == header.producer_id && next.first_offset <= header.base_offset)
+            .then_some(*next)
     }
 
-    /// Whether the marker still ends a batch. A batch without records counts, because it opens a transaction on a new follower.
+    /// Whether the marker still ends a batch. A batch without records counts, because it opens a
+    /// transaction on a new follower.
     pub(super) fn is_marker_needed(&self, marker: &BatchHeader) -> bool {
         self.with_batches.contains(&marker.producer_id)
     }
 
-    /// Notes a batch that stays in the log. Returns its entry for the transaction index, if it needs one.
+    /// Notes a batch that stays in the log. Returns its entry for the transaction index, if it
+    /// needs one.
     pub(super) fn keep_batch(&mut self, header: &BatchHeader) -> Option<AbortedTxn> {
         if header.attributes.is_control() {
             self.with_batches.remove(&header.producer_id);
@@ -434,11 +472,12 @@ impl CleanedTransactions {
     }
 }
 
-/// Maximum number of keys in one compaction pass: what fits into 2²⁰ buckets of 25 bytes (`log.cleaner.dedupe.buffer.size`, 128 MB in
-/// Kafka).
+/// Maximum number of keys in one compaction pass: what fits into 2²⁰ buckets of 25 bytes
+/// (`log.cleaner.dedupe.buffer.size`, 128 MB in Kafka).
 pub(super) const MAX_KEYS: usize = 917_504;
 
-/// Maps keys to offsets. It stores only a 128-bit hash of each key, with random seeds; Kafka uses MD5.
+/// Maps keys to offsets. It stores only a 128-bit hash of each key, with random seeds; Kafka uses
+/// MD5.
 #[derive(Debug)]
 pub(super) struct OffsetMap {
     offsets: HashMap<u128, i64>,
@@ -448,7 +487,11 @@ pub(super) struct OffsetMap {
 
 impl OffsetMap {
     pub(super) fn new(capacity: usize) -> Self {
-        Self { offsets: HashMap::new(), secrets: (RandomState::new(), RandomState::new()), capacity }
+        Self {
+            offsets: HashMap::new(),
+            secrets: (RandomState::new(), RandomState::new()),
+            capacity,
+        }
     }
 
     /// Sets the last offset of a key. Returns false if the map is full.
@@ -505,13 +548,16 @@ mod tests {
         config.set("cleanup.policy", "compact").unwrap();
         let open = || {
             let options = LogOptions { config: config.clone(), ..LogOptions::default() };
-            Log::open(Arc::clone(&fs), Path::new("data"), TopicPartition::new("t", 0), options, NOW).unwrap()
+            Log::open(Arc::clone(&fs), Path::new("data"), TopicPartition::new("t", 0), options, NOW)
+                .unwrap()
         };
-        let epoch_ends =
-            |log: &Log| Vec::from_iter((0..6).map(|epoch| log.leader_epochs().end_offset_for(epoch, 40)));
+        let epoch_ends = |log: &Log| {
+            Vec::from_iter((0..6).map(|epoch| log.leader_epochs().end_offset_for(epoch, 40)))
+        };
         let mut log = open();
         for number in 0..40 {
-            log.append_as_leader(batch(&["key".to_owned()]), number / 7, AppendOrigin::Client, NOW).unwrap();
+            log.append_as_leader(batch(&["key".to_owned()]), number / 7, AppendOrigin::Client, NOW)
+                .unwrap();
         }
         let (mut pass, dirty) = log.begin_compaction(log.cleanable(NOW, i64::MAX).unwrap(), NOW);
         pass.read(dirty).unwrap();
@@ -557,7 +603,8 @@ mod tests {
             while let Some(scanned) = scanner.next().unwrap() {
                 for record in scanner.read(&scanned).unwrap().records(1 << 20).unwrap() {
                     let record = record.unwrap();
-                    *last.entry(record.key.unwrap()).or_insert(0) += i32::from(record.offset < active);
+                    *last.entry(record.key.unwrap()).or_insert(0) +=
+                        i32::from(record.offset < active);
                 }
             }
         }

@@ -13,12 +13,13 @@ use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile};
 use crate::producer_state::{SNAPSHOT_SUFFIX, stage_snapshot, write_snapshot};
 use crate::segment::{LogSegment, segment_file};
 
-/// Up to this size, the active segment gets no producer snapshot when many logs are closed. Reading such a segment at the next start is
-/// about as fast as reading a snapshot, and writing the snapshot would slow down the shutdown.
+/// Up to this size, the active segment gets no producer snapshot when many logs are closed. Reading
+/// such a segment at the next start is about as fast as reading a snapshot, and writing the
+/// snapshot would slow down the shutdown.
 const SHORT_SEGMENT_BYTES: u64 = 64 * 1024;
 
-/// The files to sync for a flush. [`sync`](Self::sync) needs no lock on the log, so appends continue. Afterwards, pass it to
-/// [`Log::complete_flush`].
+/// The files to sync for a flush. [`sync`](Self::sync) needs no lock on the log, so appends
+/// continue. Afterwards, pass it to [`Log::complete_flush`].
 #[derive(Debug)]
 pub struct PendingFlush {
     fs: SharedFileSystem,
@@ -65,8 +66,8 @@ impl PendingFlush {
     }
 }
 
-/// A log that is being closed. The caller runs the methods in their order, and then [`Log::complete_close`]. A sync of the whole volume can
-/// replace each of the two syncs.
+/// A log that is being closed. The caller runs the methods in their order, and then
+/// [`Log::complete_close`]. A sync of the whole volume can replace each of the two syncs.
 #[derive(Debug)]
 pub(crate) struct PendingClose {
     flush: PendingFlush,
@@ -79,7 +80,8 @@ pub(crate) struct PendingClose {
 impl PendingClose {
     pub(crate) fn sync_files(&self) -> Result<()> {
         self.flush.segments.iter().try_for_each(|segment| segment.sync())?;
-        // Sync the transaction index. The next open may start at the snapshot, and then does not rebuild the entries before it.
+        // Sync the transaction index. The next open may start at the snapshot, and then does not
+        // rebuild the entries before it.
         if !self.flush.has(&self.active) {
             self.active.txn_index.sync()?;
         }
@@ -101,7 +103,8 @@ impl PendingClose {
 }
 
 impl Log {
-    /// Makes all records before `offset` durable, with their indexes, and moves the recovery point there. A failure poisons the log.
+    /// Makes all records before `offset` durable, with their indexes, and moves the recovery point
+    /// there. A failure poisons the log.
     ///
     /// # Errors
     /// [`StorageError::Io`] if a sync fails, [`StorageError::Poisoned`] if the log is poisoned.
@@ -115,7 +118,8 @@ impl Log {
         }
     }
 
-    /// The first half of [`flush`](Self::flush). `None` if all records before `offset` are durable already.
+    /// The first half of [`flush`](Self::flush). `None` if all records before `offset` are durable
+    /// already.
     ///
     /// # Errors
     /// [`StorageError::Poisoned`].
@@ -125,8 +129,8 @@ impl Log {
         Ok((offset > self.flush_state.recovery_point).then(|| self.pending_flush(offset)))
     }
 
-    /// Like [`begin_flush`](Self::begin_flush), for all segments except the active one. Kafka syncs a segment when it is rolled, so that
-    /// recovery reads little more than the active segment.
+    /// Like [`begin_flush`](Self::begin_flush), for all segments except the active one. Kafka syncs
+    /// a segment when it is rolled, so that recovery reads little more than the active segment.
     ///
     /// # Errors
     /// [`StorageError::Poisoned`].
@@ -134,7 +138,8 @@ impl Log {
         self.begin_flush(self.active.base_offset())
     }
 
-    /// The second half of [`flush`](Self::flush): moves the recovery point, or poisons the log after a failed sync.
+    /// The second half of [`flush`](Self::flush): moves the recovery point, or poisons the log
+    /// after a failed sync.
     ///
     /// # Errors
     /// The error in `result`.
@@ -146,7 +151,8 @@ impl Log {
             return result;
         }
         self.poison_on_error(result)?;
-        // Do not move the recovery point after a truncation, because the synced offsets may now hold different records.
+        // Do not move the recovery point after a truncation, because the synced offsets may now
+        // hold different records.
         if pending.truncations == self.truncations {
             self.flush_state.recovery_point = self.flush_state.recovery_point.max(pending.up_to);
             self.flush_state.parent_synced = true;
@@ -154,8 +160,8 @@ impl Log {
         Ok(())
     }
 
-    /// Flushes if the interval of the [`FsyncPolicy`] or `flush.ms` is over. Returns the milliseconds until the next possible flush; `None`
-    /// if neither is set.
+    /// Flushes if the interval of the [`FsyncPolicy`] or `flush.ms` is over. Returns the
+    /// milliseconds until the next possible flush; `None` if neither is set.
     ///
     /// # Errors
     /// Like [`flush`](Self::flush).
@@ -168,13 +174,16 @@ impl Log {
         Ok(next)
     }
 
-    /// The first half of [`flush_due`](Self::flush_due). Returns the flush to do now, and the milliseconds until the next one.
+    /// The first half of [`flush_due`](Self::flush_due). Returns the flush to do now, and the
+    /// milliseconds until the next one.
     ///
     /// # Errors
     /// [`StorageError::Poisoned`].
     pub fn begin_flush_due(&mut self, now_ms: i64) -> Result<(Option<PendingFlush>, Option<i64>)> {
         let policy = match self.fsync {
-            FsyncPolicy::Interval(interval) => i64::try_from(interval.as_millis()).unwrap_or(i64::MAX),
+            FsyncPolicy::Interval(interval) => {
+                i64::try_from(interval.as_millis()).unwrap_or(i64::MAX)
+            }
             FsyncPolicy::EveryBatch | FsyncPolicy::Os => i64::MAX,
         };
         let interval = policy.min(self.config.flush_ms);
@@ -190,8 +199,8 @@ impl Log {
         Ok((self.begin_flush(self.log_end_offset())?, Some(interval)))
     }
 
-    /// Makes everything durable and writes a producer snapshot, so that the next open with `clean_shutdown` needs no recovery. The log
-    /// accepts no appends afterwards.
+    /// Makes everything durable and writes a producer snapshot, so that the next open with
+    /// `clean_shutdown` needs no recovery. The log accepts no appends afterwards.
     ///
     /// # Errors
     /// Like [`flush`](Self::flush). The caller must not write the clean shutdown file then.
@@ -203,10 +212,11 @@ impl Log {
         self.complete_close(&pending)
     }
 
-    /// Stops all appends, and writes what a closed log needs, without a sync. Returns `None` if nothing is left to do.
+    /// Stops all appends, and writes what a closed log needs, without a sync. Returns `None` if
+    /// nothing is left to do.
     ///
-    /// When many logs are closed together, those with a short active segment get no snapshot. The next open reads the producers from that
-    /// segment, as after a crash.
+    /// When many logs are closed together, those with a short active segment get no snapshot. The
+    /// next open reads the producers from that segment, as after a crash.
     fn begin_close(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
         self.check_not_poisoned()?;
         self.poisoned = Some("the log was closed".to_owned());
@@ -223,10 +233,15 @@ impl Log {
         }
         let is_short = is_one_of_many && self.active.size() <= SHORT_SEGMENT_BYTES;
         let base = self.active.base_offset();
-        let snapshots = if is_short && base == 0 { BTreeSet::new() } else { self.snapshot_offsets()? };
+        let snapshots =
+            if is_short && base == 0 { BTreeSet::new() } else { self.snapshot_offsets()? };
         let is_replayed = is_short && (base == 0 || snapshots.contains(&base));
         let stage = || {
-            stage_snapshot(&*self.fs, &segment_file(&self.dir, end, SNAPSHOT_SUFFIX), &self.producer_state)
+            stage_snapshot(
+                &*self.fs,
+                &segment_file(&self.dir, end, SNAPSHOT_SUFFIX),
+                &self.producer_state,
+            )
         };
         let snapshot = (!is_replayed && !snapshots.contains(&end)).then(stage).transpose()?;
         let epochs = flush.epochs.file.stage(&flush.epochs.entries, flush.epochs.flush)?;
@@ -241,7 +256,10 @@ impl Log {
     }
 
     /// The first step of [`close`](Self::close), if the parent directory is already synced.
-    pub(crate) fn begin_close_in_synced_dir(&mut self, is_one_of_many: bool) -> Result<Option<PendingClose>> {
+    pub(crate) fn begin_close_in_synced_dir(
+        &mut self,
+        is_one_of_many: bool,
+    ) -> Result<Option<PendingClose>> {
         self.flush_state.parent_synced = true;
         self.begin_close(is_one_of_many)
     }
@@ -254,7 +272,8 @@ impl Log {
 
     /// Stops all appends, because another [`Log`] will be opened on the same files.
     pub(crate) fn close_for_recovery(&mut self) {
-        self.poisoned.get_or_insert_with(|| "the log directory failed and is being recovered".to_owned());
+        self.poisoned
+            .get_or_insert_with(|| "the log directory failed and is being recovered".to_owned());
     }
 
     /// Syncs all records up to `offset` that may not be durable, even if the log is poisoned.
@@ -294,7 +313,8 @@ impl Log {
         }
     }
 
-    /// The epochs of all records before `end`. They must be written before the recovery point moves.
+    /// The epochs of all records before `end`. They must be written before the recovery point
+    /// moves.
     pub(super) fn epochs_before(&self, end: i64) -> PendingEpochs {
         PendingEpochs {
             file: Arc::clone(&self.epochs_file),
@@ -306,7 +326,9 @@ impl Log {
     pub(super) fn check_not_poisoned(&self) -> Result<()> {
         match &self.poisoned {
             None => Ok(()),
-            Some(reason) => Err(StorageError::Poisoned { path: self.dir.clone(), reason: reason.clone() }),
+            Some(reason) => {
+                Err(StorageError::Poisoned { path: self.dir.clone(), reason: reason.clone() })
+            }
         }
     }
 
@@ -317,15 +339,16 @@ impl Log {
             if let StorageError::Io { path, source } = error
                 && is_transient(source)
             {
-                // This error alone does not fail the log directory. But only a recovery of the directory can repair the log, so report it
-                // as failed.
+                // This error alone does not fail the log directory. But only a recovery of the
+                // directory can repair the log, so report it as failed.
                 self.failures.report_failure(path, source);
             }
         }
         result
     }
 
-    /// Writes a snapshot of the producer state at the log end offset, and deletes snapshots that belong to no segment.
+    /// Writes a snapshot of the producer state at the log end offset, and deletes snapshots that
+    /// belong to no segment.
     pub(super) fn take_snapshot(&mut self) -> Result<()> {
         let path = segment_file(&self.dir, self.log_end_offset(), SNAPSHOT_SUFFIX);
         // Recovery may start at the snapshot, and then does not rebuild the entries before it.

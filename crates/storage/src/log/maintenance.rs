@@ -1,13 +1,15 @@
-//! Removes and replaces segments: truncation, retention, DeleteRecords, and the swap after a compaction.
+//! Removes and replaces segments: truncation, retention, DeleteRecords, and the swap after a
+//! compaction.
 //!
-//! The *start marker* is an empty file whose name has the base offset of the first segment. Without it, the loss of that segment would look
-//! like retention.
+//! The *start marker* is an empty file whose name has the base offset of the first segment. Without
+//! it, the loss of that segment would look like retention.
 //!
-//! A log gets it with its second segment. It is moved or removed durably before the first segment is deleted, so no crash leaves it before
-//! the first segment. Compaction keeps the base offset of the first segment.
+//! A log gets it with its second segment. It is moved or removed durably before the first segment
+//! is deleted, so no crash leaves it before the first segment. Compaction keeps the base offset of
+//! the first segment.
 //!
-//! A *swap* replaces segments by a rewritten one. After a crash, either the old ones or the new one exist (Kafka:
-//! `LocalLog.replaceSegments`):
+//! A *swap* replaces segments by a rewritten one. After a crash, either the old ones or the new one
+//! exist (Kafka: `LocalLog.replaceSegments`):
 //!
 //! 1. Write and sync the new segment with the suffix `.cleaned`.
 //! 2. Rename its indexes, then its batches, to `.swap`. From now on, the new segment is valid.
@@ -54,9 +56,11 @@ impl DetachedSegment {
     /// Deletes the files. That takes long for large ones, and needs no lock on the log.
     pub(crate) fn remove_files(self) -> Result<()> {
         let Self { fs, dir, base_offset, start_marker, next_base_offset, epochs } = self;
-        // Write the epochs while the batches exist, because recovery cannot find them anywhere else afterwards.
+        // Write the epochs while the batches exist, because recovery cannot find them anywhere else
+        // afterwards.
         epochs.iter().try_for_each(PendingEpochs::write)?;
-        // Move the marker durably first, because otherwise the deletion would look like a loss after a crash.
+        // Move the marker durably first, because otherwise the deletion would look like a loss
+        // after a crash.
         move_start_marker(&*fs, &dir, start_marker, next_base_offset)?;
         fs.sync_dir(&dir).at(&dir)?;
         remove_files(&*fs, &dir, base_offset, "")?;
@@ -67,17 +71,19 @@ impl DetachedSegment {
 }
 
 impl Log {
-    /// Removes the batch that contains `offset` and everything after it, as a follower must if the leader's log differs.
+    /// Removes the batch that contains `offset` and everything after it, as a follower must if the
+    /// leader's log differs.
     ///
-    /// The log then ends with the last batch that remains. A failure poisons the log. Write a checkpoint of the recovery point afterwards:
-    /// the old one may lie after the new end.
+    /// The log then ends with the last batch that remains. A failure poisons the log. Write a
+    /// checkpoint of the recovery point afterwards: the old one may lie after the new end.
     ///
     /// # Errors
     /// Storage errors.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         self.check_not_poisoned()?;
         if offset >= self.log_end_offset() {
-            // Remove an epoch in which this broker was the leader but appended nothing, because the next leader does not know it.
+            // Remove an epoch in which this broker was the leader but appended nothing, because the
+            // next leader does not know it.
             self.shared.leader_epochs.write().truncate_from_end(self.log_end_offset());
             let result = self.write_epochs_if_empty();
             return self.poison_on_error(result);
@@ -86,26 +92,31 @@ impl Log {
         if segments.first().is_none_or(|first| offset <= first.base_offset()) {
             return self.truncate_fully_and_start_at(offset.max(0), now_ms);
         }
-        let result =
-            self.truncate_segments(&segments, offset).and_then(|()| self.remove_trailing_gap(now_ms));
+        let result = self
+            .truncate_segments(&segments, offset)
+            .and_then(|()| self.remove_trailing_gap(now_ms));
         self.poison_on_error(result)
     }
 
     /// Writes the leader epochs if a truncation has left no record.
     ///
-    /// Recovery corrects the file by the batches that it reads, but must trust the entry of an empty log. Suppose that this entry says
-    /// epoch 5, and that the next leader continues with records of epoch 4. If a power cut destroys the copies of those records, the log
-    /// would return empty and in epoch 5, and win an election against the replicas that still have them.
+    /// Recovery corrects the file by the batches that it reads, but must trust the entry of an
+    /// empty log. Suppose that this entry says epoch 5, and that the next leader continues with
+    /// records of epoch 4. If a power cut destroys the copies of those records, the log would
+    /// return empty and in epoch 5, and win an election against the replicas that still have them.
     fn write_epochs_if_empty(&self) -> Result<()> {
         let end = self.log_end_offset();
         if self.log_start_offset() == end { self.epochs_before(end).write() } else { Ok(()) }
     }
 
-    /// Makes the log end with its last batch, or at its start offset if it has none (behaviour log_38).
+    /// Makes the log end with its last batch, or at its start offset if it has none (behaviour
+    /// log_38).
     ///
-    /// Suppose that disk damage has emptied the segment with the offsets 566 to 572, and that the active segment at 573 is still empty. The
-    /// log would end at 573, but a follower that fetches from 566 would get no batch. It could never reach the start of the leader's epoch,
-    /// and so never join the ISR. Below `min.insync.replicas`, the leader would also refuse the write that could close the gap.
+    /// Suppose that disk damage has emptied the segment with the offsets 566 to 572, and that the
+    /// active segment at 573 is still empty. The log would end at 573, but a follower that fetches
+    /// from 566 would get no batch. It could never reach the start of the leader's epoch, and so
+    /// never join the ISR. Below `min.insync.replicas`, the leader would also refuse the write that
+    /// could close the gap.
     pub(super) fn remove_trailing_gap(&mut self, now_ms: i64) -> Result<()> {
         let (segments, start) = (self.shared.segments(), self.log_start_offset());
         let last = segments.iter().rfind(|segment| segment.size() > 0);
@@ -135,8 +146,8 @@ impl Log {
         self.complete_truncation(active.next_offset())
     }
 
-    /// Removes all records and restarts the log at `offset`, as a follower must if the leader's log starts there. A failure poisons the
-    /// log.
+    /// Removes all records and restarts the log at `offset`, as a follower must if the leader's log
+    /// starts there. A failure poisons the log.
     ///
     /// # Errors
     /// Storage errors.
@@ -153,7 +164,8 @@ impl Log {
         for segment in old.iter().rev() {
             remove_files(&*self.fs, &self.dir, segment.base_offset(), "")?;
         }
-        // Empty the file before the new segment exists. After a crash, its last epoch would count as that of the records before `offset`.
+        // Empty the file before the new segment exists. After a crash, its last epoch would count
+        // as that of the records before `offset`.
         self.shared.leader_epochs.write().clear();
         self.epochs_before(offset).write()?;
         let segment = Arc::new(LogSegment::open(&*self.fs, &self.dir, offset, now_ms)?);
@@ -165,7 +177,8 @@ impl Log {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
         self.complete_truncation(offset)?;
-        // Sync the directory. An empty log that starts here counts as in sync. Without its directory, it would start at 0 again.
+        // Sync the directory. An empty log that starts here counts as in sync. Without its
+        // directory, it would start at 0 again.
         self.sync_names()
     }
 
@@ -179,21 +192,24 @@ impl Log {
         self.shared.log_start_offset.fetch_min(end, Ordering::AcqRel);
         self.write_epochs_if_empty()?;
         self.flush_state.recovery_point = self.flush_state.recovery_point.min(end);
-        self.compaction_state.first_dirty_offset = self.compaction_state.first_dirty_offset.min(end);
+        self.compaction_state.first_dirty_offset =
+            self.compaction_state.first_dirty_offset.min(end);
         let unreplicated = self.shared.unstable.first_unreplicated_marker().unwrap_or(end);
         self.rebuild_producer_state(self.snapshot_offsets()?, unreplicated, None)?;
         self.last_expiry_check_offset = 0;
         if self.fsync == FsyncPolicy::EveryBatch {
             self.active.sync()?;
         } else {
-            // A power cut could otherwise restore the removed batches, in front of newer segments and snapshots.
+            // A power cut could otherwise restore the removed batches, in front of newer segments
+            // and snapshots.
             self.active.sync_data()?;
         }
         self.fs.sync_dir(&self.dir).at(&self.dir)
     }
 
-    /// Moves the log start offset forward to `offset` (DeleteRecords, KIP-107; or a follower with its leader's log start offset). The next
-    /// [`delete_old_segments`](Self::delete_old_segments) deletes the segments before it.
+    /// Moves the log start offset forward to `offset` (DeleteRecords, KIP-107; or a follower with
+    /// its leader's log start offset). The next [`delete_old_segments`](Self::delete_old_segments)
+    /// deletes the segments before it.
     ///
     /// # Errors
     /// [`StorageError::OffsetOutOfRange`] for an offset above `high_watermark`, or a storage error.
@@ -209,8 +225,9 @@ impl Log {
         Ok(self.log_start_offset())
     }
 
-    /// Deletes the oldest segments according to `retention.ms`, `retention.bytes` and the log start offset, up to `high_watermark`. Returns
-    /// the number of deleted segments. A topic with `cleanup.policy=compact` loses only segments before the log start offset.
+    /// Deletes the oldest segments according to `retention.ms`, `retention.bytes` and the log start
+    /// offset, up to `high_watermark`. Returns the number of deleted segments. A topic with
+    /// `cleanup.policy=compact` loses only segments before the log start offset.
     ///
     /// # Errors
     /// Storage errors.
@@ -223,8 +240,9 @@ impl Log {
         Ok(count)
     }
 
-    /// Removes the oldest segment from the log, if [`delete_old_segments`](Self::delete_old_segments) would delete it. The caller must
-    /// delete its files before any other change to files of this log, except appends.
+    /// Removes the oldest segment from the log, if
+    /// [`delete_old_segments`](Self::delete_old_segments) would delete it. The caller must delete
+    /// its files before any other change to files of this log, except appends.
     pub(crate) fn detach_oldest_segment(
         &mut self,
         now_ms: i64,
@@ -241,14 +259,21 @@ impl Log {
         }
         let kept = self.shared.segments().iter().skip(1).cloned().collect::<Vec<_>>();
         let start = kept.first().map_or(0, |first| first.base_offset());
-        let epochs =
-            (self.flush_state.recovery_point < start).then(|| self.epochs_before(self.log_end_offset()));
+        let epochs = (self.flush_state.recovery_point < start)
+            .then(|| self.epochs_before(self.log_end_offset()));
         self.shared.log_start_offset.fetch_max(start, Ordering::AcqRel);
         self.shared.set_segments(kept);
         self.shared.leader_epochs.write().truncate_from_start(self.log_start_offset());
         let (fs, dir) = (Arc::clone(&self.fs), self.dir.clone());
         let (base_offset, start_marker) = (oldest.base_offset(), self.start_marker.replace(start));
-        Ok(Some(DetachedSegment { fs, dir, base_offset, start_marker, next_base_offset: start, epochs }))
+        Ok(Some(DetachedSegment {
+            fs,
+            dir,
+            base_offset,
+            start_marker,
+            next_base_offset: start,
+            epochs,
+        }))
     }
 
     /// Whether the oldest segment can be deleted.
@@ -266,10 +291,13 @@ impl Log {
             return false;
         }
         let size: u64 = segments.iter().map(|segment| segment.size()).sum();
-        let retention_bytes = u64::try_from(self.config.retention_bytes).ok().filter(|_| policy.delete);
+        let retention_bytes =
+            u64::try_from(self.config.retention_bytes).ok().filter(|_| policy.delete);
         let retention_ms = Some(self.config.retention_ms).filter(|ms| *ms >= 0 && policy.delete);
-        let expired = retention_ms.is_some_and(|ms| now_ms.saturating_sub(oldest.newest_timestamp()) > ms);
-        let too_much = retention_bytes.is_some_and(|limit| size.saturating_sub(limit) >= oldest.size());
+        let expired =
+            retention_ms.is_some_and(|ms| now_ms.saturating_sub(oldest.newest_timestamp()) > ms);
+        let too_much =
+            retention_bytes.is_some_and(|limit| size.saturating_sub(limit) >= oldest.size());
         let before_start = next.is_some() && end <= self.log_start_offset();
         expired || (too_much && size > 0) || before_start
     }
@@ -279,15 +307,17 @@ impl Log {
         self.producer_id_expiration_ms = millis;
     }
 
-    /// Removes idle producers: the timestamp of their last batch is older than `producer.id.expiration.ms`, and they have written nothing
-    /// since the last call. Kafka checks only the timestamp, so it also removes active producers that write old timestamps.
+    /// Removes idle producers: the timestamp of their last batch is older than
+    /// `producer.id.expiration.ms`, and they have written nothing since the last call. Kafka checks
+    /// only the timestamp, so it also removes active producers that write old timestamps.
     pub fn remove_expired_producers(&mut self, now_ms: i64) {
-        let checked_to = std::mem::replace(&mut self.last_expiry_check_offset, self.shared.log_end_offset());
+        let checked_to =
+            std::mem::replace(&mut self.last_expiry_check_offset, self.shared.log_end_offset());
         self.producer_state.remove_expired(now_ms, self.producer_id_expiration_ms, checked_to);
     }
 
-    /// Deletes the log with its directory. The directory is renamed first, so that after a crash either the log is complete or the next
-    /// start deletes the rest.
+    /// Deletes the log with its directory. The directory is renamed first, so that after a crash
+    /// either the log is complete or the next start deletes the rest.
     ///
     /// # Errors
     /// Storage errors.
@@ -299,8 +329,8 @@ impl Log {
         self.fs.remove_dir_all(&renamed).at(&renamed)
     }
 
-    /// The first half of a deletion: stops all appends and renames the directory. The caller syncs the parent directory, and then deletes
-    /// the renamed one.
+    /// The first half of a deletion: stops all appends and renames the directory. The caller syncs
+    /// the parent directory, and then deletes the renamed one.
     ///
     /// # Errors
     /// Storage errors.
@@ -311,8 +341,9 @@ impl Log {
         Ok(renamed)
     }
 
-    /// Stops all appends, and renames the directory to a unique name that is not a log's. Its files are kept (Kafka:
-    /// `UnifiedLog.logStrayDirName`). Returns the directory. The caller syncs the parent directory.
+    /// Stops all appends, and renames the directory to a unique name that is not a log's. Its files
+    /// are kept (Kafka: `UnifiedLog.logStrayDirName`). Returns the directory. The caller syncs the
+    /// parent directory.
     ///
     /// # Errors
     /// Storage errors.
@@ -323,8 +354,9 @@ impl Log {
             if !self.fs.exists(&renamed) {
                 break;
             }
-            renamed =
-                self.dir.with_file_name(self.dir_name_with_topic_id(&format!(".{number}{STRAY_SUFFIX}")));
+            renamed = self
+                .dir
+                .with_file_name(self.dir_name_with_topic_id(&format!(".{number}{STRAY_SUFFIX}")));
         }
         self.fs.rename(&self.dir, &renamed).at(&self.dir)?;
         Ok(renamed)
@@ -338,8 +370,9 @@ impl Log {
         self.dir_name_with_topic_id(DELETE_SUFFIX)
     }
 
-    /// A name that is not too long for any file system (Kafka: `UnifiedLog.logDirNameWithSuffixCappedLength`). It contains the topic id,
-    /// because truncated topic names may not be unique.
+    /// A name that is not too long for any file system (Kafka:
+    /// `UnifiedLog.logDirNameWithSuffixCappedLength`). It contains the topic id, because truncated
+    /// topic names may not be unique.
     fn dir_name_with_topic_id(&self, suffix: &str) -> String {
         let id = self.topic_id.unwrap_or_default();
         let rest = format!(".{id}-{}{suffix}", self.topic_partition.partition);
@@ -353,8 +386,9 @@ impl Log {
         let bases = self.segment_base_offsets();
         let snapshots = self.snapshot_offsets()?;
         let newest = snapshots.iter().next_back().copied();
-        for snapshot in
-            snapshots.into_iter().filter(|offset| !bases.contains(offset) && Some(*offset) != newest)
+        for snapshot in snapshots
+            .into_iter()
+            .filter(|offset| !bases.contains(offset) && Some(*offset) != newest)
         {
             remove_snapshot(&*self.fs, &self.dir, snapshot)?;
         }
@@ -380,8 +414,9 @@ impl Log {
         Ok(())
     }
 
-    /// Replaces old segments with the rewritten one. Returns false, and changes nothing, if the old segments are no longer in the log. A
-    /// failure during the replacement poisons the log, but the files are consistent.
+    /// Replaces old segments with the rewritten one. Returns false, and changes nothing, if the old
+    /// segments are no longer in the log. A failure during the replacement poisons the log, but the
+    /// files are consistent.
     ///
     /// # Errors
     /// Storage errors.
@@ -395,15 +430,19 @@ impl Log {
         Ok(true)
     }
 
-    /// Whether the old segments are still in the log. If so, only appends may change the log's files until
-    /// [`complete_swap`](Self::complete_swap).
+    /// Whether the old segments are still in the log. If so, only appends may change the log's
+    /// files until [`complete_swap`](Self::complete_swap).
     pub(crate) fn may_swap_in(&self, group: &CleanedGroup) -> Result<bool> {
         self.check_not_poisoned()?;
         Ok(group.truncations == self.truncations && self.find_segments(group).is_some())
     }
 
     /// Makes the new segment visible to readers, or poisons the log if `new` is an error.
-    pub(crate) fn complete_swap(&mut self, group: &CleanedGroup, new: Result<LogSegment>) -> Result<()> {
+    pub(crate) fn complete_swap(
+        &mut self,
+        group: &CleanedGroup,
+        new: Result<LogSegment>,
+    ) -> Result<()> {
         let new = self.poison_on_error(new)?;
         if let Some(range_in_log) = self.find_segments(group) {
             let mut segments = self.shared.segments().to_vec();
@@ -416,8 +455,9 @@ impl Log {
     /// The position of the group's old segments, if all are still in the log and none is active.
     fn find_segments(&self, group: &CleanedGroup) -> Option<Range<usize>> {
         let segments = self.shared.segments();
-        let is_first =
-            |segment: &Arc<LogSegment>| group.old.first().is_some_and(|old| Arc::ptr_eq(old, segment));
+        let is_first = |segment: &Arc<LogSegment>| {
+            group.old.first().is_some_and(|old| Arc::ptr_eq(old, segment))
+        };
         let at = segments.iter().position(is_first)?;
         let range = at..at + group.old.len();
         let found = segments.get(range.clone())?;
@@ -426,7 +466,8 @@ impl Log {
     }
 }
 
-/// Deletes the producer snapshot at `offset`, if it exists. Appends, retention and compaction may delete the same one at the same time.
+/// Deletes the producer snapshot at `offset`, if it exists. Appends, retention and compaction may
+/// delete the same one at the same time.
 pub(super) fn remove_snapshot(fs: &dyn FileSystem, dir: &Path, offset: i64) -> Result<()> {
     let path = segment_file(dir, offset, SNAPSHOT_SUFFIX);
     match fs.remove_file(&path) {
@@ -442,8 +483,14 @@ pub(super) fn parse_start_marker(name: &str) -> Option<i64> {
     name.strip_prefix(PREFIX)?.parse().ok()
 }
 
-/// Moves the marker from the offset `from` to `to`, or creates it there. Does not sync the directory.
-pub(super) fn move_start_marker(fs: &dyn FileSystem, dir: &Path, from: Option<i64>, to: i64) -> Result<()> {
+/// Moves the marker from the offset `from` to `to`, or creates it there. Does not sync the
+/// directory.
+pub(super) fn move_start_marker(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    from: Option<i64>,
+    to: i64,
+) -> Result<()> {
     let path = marker_path(dir, to);
     match existing_marker(fs, dir, from) {
         Some(old) => fs.rename(&old, &path).at(&old),
@@ -479,7 +526,8 @@ impl CleanedGroup {
         remove_files(&*self.fs, &self.dir, self.base_offset(), CLEANED)
     }
 
-    /// Replaces the old files with the new ones, and opens them. Takes long, and needs no lock on the log.
+    /// Replaces the old files with the new ones, and opens them. Takes long, and needs no lock on
+    /// the log.
     pub(crate) fn replace_files(&self, now_ms: i64) -> Result<LogSegment> {
         let (fs, dir, base) = (&*self.fs, self.dir.as_path(), self.base_offset());
         fs.sync_dir(dir).at(dir)?;
@@ -501,8 +549,13 @@ impl CleanedGroup {
     }
 }
 
-/// Completes replacements that a crash has interrupted. `entries` is the content of the directory. Returns whether there were any.
-pub(super) fn finish_swaps(fs: &SharedFileSystem, dir: &Path, entries: &[DirEntry]) -> Result<bool> {
+/// Completes replacements that a crash has interrupted. `entries` is the content of the directory.
+/// Returns whether there were any.
+pub(super) fn finish_swaps(
+    fs: &SharedFileSystem,
+    dir: &Path,
+    entries: &[DirEntry],
+) -> Result<bool> {
     let bases = |extra: &str| -> Vec<i64> {
         let names = entries.iter().filter_map(|entry| entry.name.strip_suffix(extra));
         let segments = names.filter_map(parse_segment_file);
@@ -512,7 +565,11 @@ pub(super) fn finish_swaps(fs: &SharedFileSystem, dir: &Path, entries: &[DirEntr
     for base in &swapped {
         tracing::info!(dir = %dir.display(), base, "completing an interrupted compaction");
         // Read only the batches: the indexes may have been renamed already.
-        let end = end_of_batches(&**fs, &segment_file(dir, *base, &format!("{LOG_SUFFIX}{SWAP}")), *base)?;
+        let end = end_of_batches(
+            &**fs,
+            &segment_file(dir, *base, &format!("{LOG_SUFFIX}{SWAP}")),
+            *base,
+        )?;
         let replaced = old.iter().copied().filter(|other| other > base && *other < end);
         complete_replacement(fs, dir, *base, replaced)?;
     }
@@ -521,7 +578,8 @@ pub(super) fn finish_swaps(fs: &SharedFileSystem, dir: &Path, entries: &[DirEntr
 
 const BATCHES: [&str; 1] = [LOG_SUFFIX];
 
-/// Completes a replacement. `others` are the base offsets of replaced segments, except for the one with the same base offset.
+/// Completes a replacement. `others` are the base offsets of replaced segments, except for the one
+/// with the same base offset.
 fn complete_replacement(
     fs: &SharedFileSystem,
     dir: &Path,
@@ -536,7 +594,14 @@ fn complete_replacement(
 }
 
 /// Renames the existing files of a segment and syncs the directory.
-fn rename(fs: &dyn FileSystem, dir: &Path, base: i64, suffixes: &[&str], from: &str, to: &str) -> Result<()> {
+fn rename(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    base: i64,
+    suffixes: &[&str],
+    from: &str,
+    to: &str,
+) -> Result<()> {
     for suffix in suffixes {
         let old = segment_file(dir, base, &format!("{suffix}{from}"));
         if fs.exists(&old) {

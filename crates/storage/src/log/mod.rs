@@ -1,4 +1,5 @@
-//! The log of one partition: segments, producer state, leader epochs (Kafka: `UnifiedLog`, `LocalLog`).
+//! The log of one partition: segments, producer state, leader epochs (Kafka: `UnifiedLog`,
+//! `LocalLog`).
 
 mod append;
 mod cleaner;
@@ -49,20 +50,24 @@ pub struct LogOptions {
     pub fsync: FsyncPolicy,
     /// `producer.id.expiration.ms`.
     pub producer_id_expiration_ms: i64,
-    /// All records before this offset are on disk. From the recovery point checkpoint; 0 if unknown.
+    /// All records before this offset are on disk. From the recovery point checkpoint; 0 if
+    /// unknown.
     pub recovery_point: i64,
-    /// The log start offset, if DeleteRecords or retention has moved it. From the log start offset checkpoint; 0 if unknown.
+    /// The log start offset, if DeleteRecords or retention has moved it. From the log start offset
+    /// checkpoint; 0 if unknown.
     pub log_start_offset: i64,
-    /// All records before this offset are compacted. From the cleaner offset checkpoint; 0 if unknown.
+    /// All records before this offset are compacted. From the cleaner offset checkpoint; 0 if
+    /// unknown.
     pub first_dirty_offset: i64,
-    /// All transaction markers before this offset are replicated. From the high watermark checkpoint; 0 if unknown.
+    /// All transaction markers before this offset are replicated. From the high watermark
+    /// checkpoint; 0 if unknown.
     pub high_watermark: i64,
     /// Whether the log was closed properly. If not, it is recovered.
     pub clean_shutdown: bool,
     /// What the log contained when it was closed, if that is known.
     pub closed: Option<ClosedLog>,
-    /// The topic id for a log that has none yet. The log writes it to a file without a sync. So the caller must store it, and pass it again
-    /// if a power cut has removed it from the file.
+    /// The topic id for a log that has none yet. The log writes it to a file without a sync. So the
+    /// caller must store it, and pass it again if a power cut has removed it from the file.
     pub topic_id: Option<Uuid>,
     /// Reports errors that make a recovery necessary.
     pub failures: LogDirFailureChannel,
@@ -100,11 +105,13 @@ pub enum LogIntegrity {
     },
 }
 
-/// The log of one partition, for appends and changes. Readers use [`LogReader`], and never wait for an append.
+/// The log of one partition, for appends and changes. Readers use [`LogReader`], and never wait for
+/// an append.
 ///
-/// A log becomes poisoned after a failed sync, or after a failed write that could not be undone, because it is unknown what is on disk: the
-/// operating system may have dropped the data that it could not write. All later appends fail with [`StorageError::Poisoned`], until the
-/// log is opened again and recovered. Reads still work.
+/// A log becomes poisoned after a failed sync, or after a failed write that could not be undone,
+/// because it is unknown what is on disk: the operating system may have dropped the data that it
+/// could not write. All later appends fail with [`StorageError::Poisoned`], until the log is opened
+/// again and recovered. Reads still work.
 #[derive(Debug)]
 pub struct Log {
     fs: SharedFileSystem,
@@ -138,10 +145,11 @@ pub struct Log {
 /// What is on disk, and when it was synced.
 #[derive(Debug)]
 struct FlushState {
-    /// All records before this offset are on disk, with their leader epochs, and the indexes of all segments that end before it.
+    /// All records before this offset are on disk, with their leader epochs, and the indexes of all
+    /// segments that end before it.
     recovery_point: i64,
-    /// The recovery point of the checkpoint at the start. It is beyond the end of a log that has lost records. The next recovery may
-    /// trust it, so appends below it are synced at once.
+    /// The recovery point of the checkpoint at the start. It is beyond the end of a log that has
+    /// lost records. The next recovery may trust it, so appends below it are synced at once.
     checkpointed_point: i64,
     /// Number of started flushes.
     started: AtomicU64,
@@ -190,7 +198,8 @@ struct SharedLog {
     log_start_offset: AtomicI64,
     /// Offset after the last readable batch.
     log_end_offset: AtomicI64,
-    /// A new epoch is added before `log_end_offset` passes its first record. Never locked while a thread waits for the disk.
+    /// A new epoch is added before `log_end_offset` passes its first record. Never locked while a
+    /// thread waits for the disk.
     leader_epochs: RwLock<LeaderEpochFileCache>,
     /// A transaction is added before `log_end_offset` passes its first record.
     unstable: UnstableTransactions,
@@ -200,7 +209,10 @@ impl ClosedLog {
     fn of(segments: &[Arc<LogSegment>]) -> Self {
         Self {
             size: segments.iter().map(|segment| segment.size()).sum(),
-            aborted_transactions: segments.iter().map(|segment| segment.txn_index.entries().len()).sum(),
+            aborted_transactions: segments
+                .iter()
+                .map(|segment| segment.txn_index.entries().len())
+                .sum(),
         }
     }
 }
@@ -239,7 +251,8 @@ impl Log {
     /// Assigns a topic id and writes it to `partition.metadata`.
     ///
     /// # Errors
-    /// [`StorageError::InvalidState`] if the log has another id: it belongs to a deleted topic with the same name.
+    /// [`StorageError::InvalidState`] if the log has another id: it belongs to a deleted topic with
+    /// the same name.
     pub fn assign_topic_id(&mut self, topic_id: Uuid) -> Result<()> {
         match self.topic_id {
             Some(own) if own == topic_id => Ok(()),
@@ -248,7 +261,11 @@ impl Log {
                 self.dir.display()
             ))),
             None => {
-                write_partition_metadata(&*self.fs, &self.dir.join(PARTITION_METADATA_FILE), topic_id)?;
+                write_partition_metadata(
+                    &*self.fs,
+                    &self.dir.join(PARTITION_METADATA_FILE),
+                    topic_id,
+                )?;
                 self.topic_id = Some(topic_id);
                 Ok(())
             }
@@ -267,8 +284,9 @@ impl Log {
         self.integrity
     }
 
-    /// Forgets that the log was damaged, after the caller has truncated it for a repair, or has accepted it as it is. Until then, the
-    /// log is [damaged](LogIntegrity::Damaged) each time that it is opened.
+    /// Forgets that the log was damaged, after the caller has truncated it for a repair, or has
+    /// accepted it as it is. Until then, the log is [damaged](LogIntegrity::Damaged) each time that
+    /// it is opened.
     ///
     /// # Errors
     /// Storage errors. The log may then count as damaged again after a restart.
@@ -367,10 +385,12 @@ impl Log {
     }
 
     fn roll_params(&self) -> RollParams {
-        let entries = |size: usize| usize::try_from(self.config.segment_index_bytes).unwrap_or(0) / size;
+        let entries =
+            |size: usize| usize::try_from(self.config.segment_index_bytes).unwrap_or(0) / size;
         RollParams {
             segment_bytes: u64::try_from(self.config.segment_bytes).unwrap_or(0),
-            // A segment can be compacted only after it is rolled, so max.compaction.lag.ms limits its age too.
+            // A segment can be compacted only after it is rolled, so max.compaction.lag.ms limits
+            // its age too.
             segment_ms: if self.config.cleanup_policy.compact {
                 self.config.segment_ms.min(self.config.max_compaction_lag_ms)
             } else {
@@ -383,7 +403,8 @@ impl Log {
     }
 }
 
-/// The transactions that are open, or whose marker is not below the high watermark. Readers of a log without any take no lock.
+/// The transactions that are open, or whose marker is not below the high watermark. Readers of a
+/// log without any take no lock.
 ///
 /// Kafka: `ongoingTxns` and `unreplicatedTxns` of `ProducerStateManager`.
 #[derive(Debug, Default)]
@@ -411,8 +432,11 @@ impl UnstableTransactions {
     }
 
     pub(super) fn replace(&self, open: &BTreeSet<i64>, unreplicated: VecDeque<CompletedTxn>) {
-        let first_offsets =
-            unreplicated.iter().map(|ended| ended.first_offset).chain(open.iter().copied()).collect();
+        let first_offsets = unreplicated
+            .iter()
+            .map(|ended| ended.first_offset)
+            .chain(open.iter().copied())
+            .collect();
         self.change(|offsets| *offsets = UnstableOffsets { first_offsets, unreplicated });
     }
 
@@ -420,7 +444,8 @@ impl UnstableTransactions {
         self.offsets.lock().unreplicated.front().map(|ended| ended.last_offset)
     }
 
-    /// Removes the transactions whose markers are below the high watermark. Returns the first offset of the others.
+    /// Removes the transactions whose markers are below the high watermark. Returns the first
+    /// offset of the others.
     pub(super) fn advance(&self, high_watermark: i64) -> Option<i64> {
         if !self.has_any.load(Ordering::Acquire) {
             return None;

@@ -17,19 +17,21 @@ use super::{
     UnstableTransactions,
 };
 use crate::TopicPartition;
-use crate::checkpoint::{ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata};
+use crate::checkpoint::{
+    ClosedLog, PARTITION_METADATA_FILE, partition_metadata, read_partition_metadata,
+};
 use crate::config::FsyncPolicy;
 use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{DirEntry, FileSystem, OpenMode, SharedFileSystem};
 use crate::leader_epoch::{EpochEntry, LeaderEpochCheckpointFile, LeaderEpochFileCache};
 use crate::producer_state::{ProducerStateManager, SNAPSHOT_SUFFIX, read_snapshot};
 use crate::segment::{
-    HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX, parse_segment_file,
-    remove_files, segment_file,
+    HAS_ABORTS_SUFFIX, INDEX_SUFFIX, INDEXES, LOG_SUFFIX, LogSegment, TXN_INDEX_SUFFIX,
+    parse_segment_file, remove_files, segment_file,
 };
 
-/// Size of the log's end that is read for producers' recent batches, because a snapshot contains only the last batch of each. Enough for
-/// five batches of 1 MiB and some of other producers.
+/// Size of the log's end that is read for producers' recent batches, because a snapshot contains
+/// only the last batch of each. Enough for five batches of 1 MiB and some of other producers.
 const RECENT_BATCHES_BYTES: u64 = 8 * 1024 * 1024;
 
 /// Suffixes of files that a crash left during a file replacement or a compaction.
@@ -38,12 +40,14 @@ const TEMPORARY_SUFFIXES: [&str; 4] = [".tmp", ".deleted", ".cleaned", ".swap"];
 impl Log {
     /// Opens the log of a partition in `log_dir`. Creates it if it does not exist.
     ///
-    /// If the log was not closed properly, it scans every segment from the recovery point on. It keeps complete batches with a correct CRC
-    /// and increasing offsets, and truncates the log after the last of them. Then it rebuilds the indexes and the producer state. Missing
-    /// or corrupt indexes are rebuilt in any case.
+    /// If the log was not closed properly, it scans every segment from the recovery point on. It
+    /// keeps complete batches with a correct CRC and increasing offsets, and truncates the log
+    /// after the last of them. Then it rebuilds the indexes and the producer state. Missing or
+    /// corrupt indexes are rebuilt in any case.
     ///
     /// # Errors
-    /// If the file system fails, or if `partition.metadata` is corrupt and the options have no topic id.
+    /// If the file system fails, or if `partition.metadata` is corrupt and the options have no
+    /// topic id.
     pub fn open(
         fs: SharedFileSystem,
         log_dir: &Path,
@@ -54,35 +58,48 @@ impl Log {
         let dir = log_dir.join(topic_partition.dir_name());
         let mut files = LogFiles::prepare(&fs, &dir)?;
         let topic_id = open_topic_id(&*fs, &dir.join(PARTITION_METADATA_FILE), options.topic_id)?;
-        let (epochs_file, mut leader_epochs) = LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
+        let (epochs_file, mut leader_epochs) =
+            LeaderEpochCheckpointFile::open(Arc::clone(&fs), &dir);
         let opened = open_segments(&fs, &dir, &mut files, &options, &mut leader_epochs, now_ms)?;
         let mut damaged_from = files.load_txn_indexes(&*fs, &opened.segments)?;
         let first = opened.segments.first().map_or(0, |segment| segment.base_offset());
         let lost_segment = files.first_lost_segment(&opened.segments);
         let found = ClosedLog::of(&opened.segments);
-        if options.closed.is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions) {
+        if options
+            .closed
+            .is_some_and(|closed| found.aborted_transactions < closed.aborted_transactions)
+        {
             tracing::warn!(dir = %dir.display(), "rebuilding the transaction indexes: entries are missing since the shutdown");
             damaged_from = Some(first);
         }
         let active = match opened.segments.last() {
             Some(segment) => Arc::clone(segment),
-            None => return Err(StorageError::InvalidState(format!("{} has no segment", dir.display()))),
+            None => {
+                return Err(StorageError::InvalidState(format!(
+                    "{} has no segment",
+                    dir.display()
+                )));
+            }
         };
         active.activate()?;
         let log_end_offset = active.next_offset();
         let expected_start = files.start_marker.map(|marker| marker.max(options.log_start_offset));
-        let first_gap = expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
-        let integrity = check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
+        let first_gap =
+            expected_start.filter(|start| *start < first).or(opened.first_gap).or(lost_segment);
+        let integrity =
+            check_integrity(&topic_partition, &options, found.size, log_end_offset, first_gap);
         if let LogIntegrity::Damaged { from_offset } = integrity {
             files.mark_damage(&*fs, &dir, from_offset)?;
         }
-        let integrity =
-            files.damage_marker.map_or(integrity, |from_offset| LogIntegrity::Damaged { from_offset });
+        let integrity = files
+            .damage_marker
+            .map_or(integrity, |from_offset| LogIntegrity::Damaged { from_offset });
         for base in files.indexes_between_segments() {
             let path = segment_file(&dir, base, INDEX_SUFFIX);
             fs.remove_file(&path).at(&path)?;
         }
-        let recovery_point = if options.clean_shutdown { log_end_offset } else { options.recovery_point };
+        let recovery_point =
+            if options.clean_shutdown { log_end_offset } else { options.recovery_point };
         let mut log = Self {
             shared: Arc::new(SharedLog {
                 segments: RwLock::new(opened.segments.into()),
@@ -125,9 +142,16 @@ impl Log {
         if files.start_marker.is_some() || files.segments.len() > 1 {
             log.set_start_marker(first)?;
         }
-        log.finish_open(&opened.recovered, files.snapshots, options.high_watermark, damaged_from, now_ms)?;
+        log.finish_open(
+            &opened.recovered,
+            files.snapshots,
+            options.high_watermark,
+            damaged_from,
+            now_ms,
+        )?;
         for segment in log.shared.segments().iter() {
-            // A missing index may have been empty. Create it, because otherwise each start would scan the log again.
+            // A missing index may have been empty. Create it, because otherwise each start would
+            // scan the log again.
             if files.with_aborts.contains(&segment.base_offset()) && !segment.txn_index.has_file() {
                 segment.txn_index.load(&*log.fs)?;
             }
@@ -148,14 +172,19 @@ impl Log {
             // All records before the checkpointed start were deleted, so restart there.
             return self.truncate_fully_and_start_at(self.log_start_offset(), now_ms);
         }
-        self.shared.leader_epochs.write().restrict_to(self.log_start_offset()..self.log_end_offset());
+        self.shared
+            .leader_epochs
+            .write()
+            .restrict_to(self.log_start_offset()..self.log_end_offset());
         let recovered_from = recovered.first().map_or(i64::MAX, |segment| segment.base_offset());
         self.rebuild_producer_state(snapshots, high_watermark.min(recovered_from), damaged_from)?;
-        // A log that was closed properly is on disk already. A new log syncs its directories with its first batch.
+        // A log that was closed properly is on disk already. A new log syncs its directories with
+        // its first batch.
         if self.fsync == FsyncPolicy::EveryBatch && !recovered.is_empty() {
             for segment in recovered {
                 segment.rewrite(self.flush_state.recovery_point)?;
-                // Also sync a segment that ends at the recovery point: a truncation may not be on disk yet.
+                // Also sync a segment that ends at the recovery point: a truncation may not be on
+                // disk yet.
                 segment.sync()?;
             }
             self.sync_segments(self.log_end_offset())?;
@@ -163,12 +192,14 @@ impl Log {
         Ok(())
     }
 
-    /// Rebuilds the producer state from the newest valid snapshot and the batches after it. All producers count as active afterwards,
-    /// because timestamps come from the producers and are not reliable.
+    /// Rebuilds the producer state from the newest valid snapshot and the batches after it. All
+    /// producers count as active afterwards, because timestamps come from the producers and are not
+    /// reliable.
     ///
-    /// A snapshot does not contain completed transactions. Those with markers from `markers_from` on are read from the log, for the last
-    /// stable offset and the transaction indexes. That scans whole segments, even after a clean shutdown. `damaged_from` is the first
-    /// segment whose transaction index must be rebuilt in any case.
+    /// A snapshot does not contain completed transactions. Those with markers from `markers_from`
+    /// on are read from the log, for the last stable offset and the transaction indexes. That scans
+    /// whole segments, even after a clean shutdown. `damaged_from` is the first segment whose
+    /// transaction index must be rebuilt in any case.
     pub(super) fn rebuild_producer_state(
         &mut self,
         mut snapshots: BTreeSet<i64>,
@@ -176,17 +207,20 @@ impl Log {
         damaged_from: Option<i64>,
     ) -> Result<()> {
         let segments = self.shared.segments();
-        let markers_from = markers_from.max(segments.first().map_or(0, |first| first.base_offset()));
+        let markers_from =
+            markers_from.max(segments.first().map_or(0, |first| first.base_offset()));
         let (mut state, mut from) = self.newest_snapshot(&snapshots)?;
         let mut newest = None;
-        let needed = state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
+        let needed =
+            state.has_markers().then_some(markers_from).into_iter().chain(damaged_from).min();
         if let Some(needed) = needed.filter(|needed| *needed < from) {
             snapshots.retain(|offset| *offset <= needed);
             newest = Some((state, from));
             (state, from) = self.newest_snapshot(&snapshots)?;
         }
         let mut unreplicated = VecDeque::new();
-        // Include batches before the log start offset: DeleteRecords does not reset the sequence numbers of producers.
+        // Include batches before the log start offset: DeleteRecords does not reset the sequence
+        // numbers of producers.
         for segment in segments.iter().filter(|segment| segment.next_offset() > from) {
             let mut aborted = Vec::new();
             let mut scanner = segment.scan_from(from)?;
@@ -194,15 +228,20 @@ impl Log {
                 if !batch.header.has_producer_id() || batch.header.base_offset < from {
                     continue;
                 }
-                // The newest snapshot wins: compaction may have removed batches and markers before it.
-                if let Some((newest, _)) = newest.take_if(|(_, offset)| *offset <= batch.header.base_offset) {
+                // The newest snapshot wins: compaction may have removed batches and markers before
+                // it.
+                if let Some((newest, _)) =
+                    newest.take_if(|(_, offset)| *offset <= batch.header.base_offset)
+                {
                     state = newest;
                 }
                 if batch.header.attributes.is_control() {
                     let marker = EndTransactionMarker::from_batch(&scanner.read(&batch)?);
                     let completed = state.update_marker(&batch.header, marker);
                     aborted.extend(completed.and_then(|completed| completed.aborted));
-                    unreplicated.extend(completed.filter(|completed| completed.last_offset >= markers_from));
+                    unreplicated.extend(
+                        completed.filter(|completed| completed.last_offset >= markers_from),
+                    );
                 } else {
                     state.update_data(&batch.header);
                 }
@@ -220,9 +259,9 @@ impl Log {
         Ok(())
     }
 
-    /// Reads the recent batches of each producer from the log, because a snapshot contains only the last one. Called for the first batch
-    /// that does not follow its producer's last one, so that opening a log does not have to read its end. Returns false if it was done
-    /// before.
+    /// Reads the recent batches of each producer from the log, because a snapshot contains only the
+    /// last one. Called for the first batch that does not follow its producer's last one, so that
+    /// opening a log does not have to read its end. Returns false if it was done before.
     ///
     /// # Errors
     /// Storage errors.
@@ -235,7 +274,8 @@ impl Log {
         Ok(true)
     }
 
-    /// Loads the newest valid snapshot up to the log end offset. Deletes corrupt snapshots and those after the log end offset.
+    /// Loads the newest valid snapshot up to the log end offset. Deletes corrupt snapshots and
+    /// those after the log end offset.
     fn newest_snapshot(&self, snapshots: &BTreeSet<i64>) -> Result<(ProducerStateManager, i64)> {
         for &offset in snapshots.iter().rev() {
             let path = segment_file(&self.dir, offset, SNAPSHOT_SUFFIX);
@@ -243,12 +283,14 @@ impl Log {
                 match read_snapshot(&*self.fs, &path) {
                     Ok(state) => return Ok((state, offset)),
                     Err(error) => {
-                        tracing::warn!(%error, "ignoring the producer snapshot: the state is read from an older one and the log");
+                        tracing::warn!(%error, "ignoring the producer snapshot: the state is read \
+                            from an older one and the log");
                     }
                 }
             }
             self.fs.remove_file(&path).at(&path)?;
-            // A power cut must not restore the snapshot when the log has other batches before its offset.
+            // A power cut must not restore the snapshot when the log has other batches before its
+            // offset.
             self.fs.sync_dir(&self.dir).at(&self.dir)?;
         }
         Ok((ProducerStateManager::default(), 0))
@@ -270,12 +312,16 @@ fn check_integrity(
 ) -> LogIntegrity {
     let high_watermark = options.high_watermark;
     if end < high_watermark {
-        tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another replica has them");
+        tracing::warn!(%partition, end, high_watermark, "the log ends below its high watermark: committed records are lost unless another \
+            replica has them");
     }
     match (options.closed, first_gap) {
-        (Some(closed), _) if closed.size == size && end >= options.recovery_point => LogIntegrity::Intact,
+        (Some(closed), _) if closed.size == size && end >= options.recovery_point => {
+            LogIntegrity::Intact
+        }
         (Some(closed), _) => {
-            tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica has them");
+            tracing::warn!(%partition, size, expected = closed.size, "the log has changed since the shutdown: records are lost unless another replica \
+                has them");
             LogIntegrity::Damaged { from_offset: 0 }
         }
         (None, Some(from_offset)) => {
@@ -292,7 +338,8 @@ fn open_topic_id(fs: &dyn FileSystem, path: &Path, known: Option<Uuid>) -> Resul
         (Ok(Some(own)), _) => Ok(Some(own)),
         (Ok(None) | Err(StorageError::CorruptFile { .. }), Some(known)) => {
             let file = fs.open(path, OpenMode::CreateEmpty).at(path)?;
-            file.write_all_at(&mut [IoSlice::new(partition_metadata(known).as_bytes())], 0).at(path)?;
+            file.write_all_at(&mut [IoSlice::new(partition_metadata(known).as_bytes())], 0)
+                .at(path)?;
             Ok(Some(known))
         }
         (none, _) => none,
@@ -327,7 +374,8 @@ struct OpenedSegments {
     segments: Vec<Arc<LogSegment>>,
     /// The segments that were recovered because the log was not closed properly.
     recovered: Vec<Arc<LogSegment>>,
-    /// The first offset that is missing between two segments or before the last batch of one, unless compaction may have removed it.
+    /// The first offset that is missing between two segments or before the last batch of one,
+    /// unless compaction may have removed it.
     first_gap: Option<i64>,
 }
 
@@ -343,8 +391,8 @@ struct LogFiles {
 }
 
 impl LogFiles {
-    /// The first gap that has an index, but no segment. The indexes of a segment are deleted first, so compaction cannot have caused such a
-    /// gap.
+    /// The first gap that has an index, but no segment. The indexes of a segment are deleted first,
+    /// so compaction cannot have caused such a gap.
     fn first_lost_segment(&self, segments: &[Arc<LogSegment>]) -> Option<i64> {
         let mut gaps = segments.windows(2).map(|pair| pair[0].next_offset()..pair[1].base_offset());
         let orphans: Vec<_> = self.indexes_between_segments().collect();
@@ -360,11 +408,14 @@ impl LogFiles {
             .copied()
     }
 
-    /// Records on disk that records are missing from this offset on, unless a lower offset is marked already.
+    /// Records on disk that records are missing from this offset on, unless a lower offset is
+    /// marked already.
     ///
-    /// Recovery removes the signs of damage, such as half a batch or the index of a lost segment, so it must call this first. What remains
-    /// is a gap in the offsets, which is normal in a compacted log. Without the marker, a broker that crashes again before the repair would
-    /// take its log for complete, join the ISR, and later lead without records that the other replicas still have.
+    /// Recovery removes the signs of damage, such as half a batch or the index of a lost segment,
+    /// so it must call this first. What remains is a gap in the offsets, which is normal in a
+    /// compacted log. Without the marker, a broker that crashes again before the repair would take
+    /// its log for complete, join the ISR, and later lead without records that the other replicas
+    /// still have.
     fn mark_damage(&mut self, fs: &dyn FileSystem, dir: &Path, from_offset: i64) -> Result<()> {
         let marker = segment_file(dir, from_offset, DAMAGED_SUFFIX);
         match self.damage_marker {
@@ -376,7 +427,8 @@ impl LogFiles {
         fs.sync_dir(dir).at(dir)
     }
 
-    /// Creates the directory if it does not exist, completes interrupted compactions, and deletes temporary files.
+    /// Creates the directory if it does not exist, completes interrupted compactions, and deletes
+    /// temporary files.
     fn prepare(fs: &SharedFileSystem, dir: &Path) -> Result<Self> {
         let mut entries = match fs.list(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -406,8 +458,11 @@ impl LogFiles {
             let is_temporary = TEMPORARY_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
             let is_orphan = parse_segment_file(name)
                 .filter(|file| !signs_of_damage.contains(file))
-                .is_some_and(|(base, suffix)| INDEXES.contains(&suffix) && !files.segments.contains(&base));
-            let is_old_marker = parse_start_marker(name).is_some_and(|at| Some(at) != files.start_marker);
+                .is_some_and(|(base, suffix)| {
+                    INDEXES.contains(&suffix) && !files.segments.contains(&base)
+                });
+            let is_old_marker =
+                parse_start_marker(name).is_some_and(|at| Some(at) != files.start_marker);
             if is_temporary || is_orphan || is_old_marker {
                 let path = dir.join(name);
                 fs.remove_file(&path).at(&path)?;
@@ -416,12 +471,18 @@ impl LogFiles {
         Ok(files)
     }
 
-    /// Reads the transaction indexes. Returns the base offset of the first segment whose index is corrupt, or may have been deleted.
-    fn load_txn_indexes(&self, fs: &dyn FileSystem, segments: &[Arc<LogSegment>]) -> Result<Option<i64>> {
+    /// Reads the transaction indexes. Returns the base offset of the first segment whose index is
+    /// corrupt, or may have been deleted.
+    fn load_txn_indexes(
+        &self,
+        fs: &dyn FileSystem,
+        segments: &[Arc<LogSegment>],
+    ) -> Result<Option<i64>> {
         let mut damaged_from = None;
         for segment in segments {
             let base = segment.base_offset();
-            // Most segments have no transaction index. But deleting all index files is a common repair.
+            // Most segments have no transaction index. But deleting all index files is a common
+            // repair.
             let is_intact = if self.txn_indexes.contains(&base) {
                 segment.txn_index.load(fs)?
             } else if self.with_aborts.contains(&base) {
@@ -452,20 +513,24 @@ fn open_segments(
     epochs: &mut LeaderEpochFileCache,
     now_ms: i64,
 ) -> Result<OpenedSegments> {
-    let mut opened = OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
+    let mut opened =
+        OpenedSegments { segments: Vec::new(), recovered: Vec::new(), first_gap: None };
     let interval = u64::try_from(options.config.index_interval_bytes).unwrap_or(0);
-    // Without its leader epochs, a follower cannot find where its log differs from the leader's. If they are missing, rebuild them from the
-    // batches.
-    let is_all_deleted = options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
-    // The entry of an emptied log does not cover the deleted records that have returned because their log start offset was lost.
-    let is_after_records = |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
+    // Without its leader epochs, a follower cannot find where its log differs from the leader's. If
+    // they are missing, rebuild them from the batches.
+    let is_all_deleted =
+        options.log_start_offset > 0 && options.log_start_offset >= options.recovery_point;
+    // The entry of an emptied log does not cover the deleted records that have returned because
+    // their log start offset was lost.
+    let is_after_records =
+        |first: &EpochEntry| (1..=first.start_offset).contains(&options.recovery_point);
     let lacks_epochs = epochs.entries().first().is_none_or(is_after_records) && !is_all_deleted;
     let mut bases = files.segments.clone().into_iter().peekable();
     while let Some(base) = bases.next() {
         let segment = Arc::new(LogSegment::open(&**fs, dir, base, now_ms)?);
         let next_base = bases.peek().copied();
-        let unflushed =
-            !options.clean_shutdown && next_base.is_none_or(|next_base| next_base > options.recovery_point);
+        let unflushed = !options.clean_shutdown
+            && next_base.is_none_or(|next_base| next_base > options.recovery_point);
         let recovered = unflushed
             || (lacks_epochs && segment.size() > 0)
             || !check_and_load(&segment, options.clean_shutdown, interval)?;
@@ -473,8 +538,8 @@ fn open_segments(
         if recovered {
             cut = segment.recover(interval, |batch| {
                 let header = batch.header();
-                gap_before_last =
-                    (header.base_offset > expected.max(options.log_start_offset)).then_some(expected);
+                gap_before_last = (header.base_offset > expected.max(options.log_start_offset))
+                    .then_some(expected);
                 expected = header.next_offset();
                 let epoch = header.partition_leader_epoch;
                 epochs.assign_recovered(epoch, header.base_offset, header.last_offset());
@@ -482,16 +547,20 @@ fn open_segments(
             })?;
         }
         let end = segment.next_offset();
-        // The CRC does not cover the base offset. A batch whose offset has grown is the last one that the recovery accepts.
-        if cut > 0 || next_base.is_some_and(|next| next < end) || !options.config.cleanup_policy.compact {
+        // The CRC does not cover the base offset. A batch whose offset has grown is the last one
+        // that the recovery accepts.
+        if cut > 0
+            || next_base.is_some_and(|next| next < end)
+            || !options.config.cleanup_policy.compact
+        {
             opened.first_gap = opened.first_gap.or(gap_before_last);
         }
         if unflushed {
             opened.recovered.push(Arc::clone(&segment));
         }
         opened.segments.push(Arc::clone(&segment));
-        // A crash damages only data after the recovery point. A corrupt batch before it costs only the rest of its own segment
-        // (`LogLoader.recoverLog`).
+        // A crash damages only data after the recovery point. A corrupt batch before it costs only
+        // the rest of its own segment (`LogLoader.recoverLog`).
         let is_cut = |next| unflushed && (cut > 0 || is_lost_tail(end, next));
         let ends_the_log = next_base.is_some_and(|next| next < end || is_cut(next));
         let is_gap = next_base.is_some_and(|next| end.max(options.log_start_offset) < next);
@@ -530,9 +599,17 @@ fn is_lost_tail(end: i64, next_base: i64) -> bool {
     (1..=MAX_GAP_IN_SEGMENT).contains(&next_base.saturating_sub(end))
 }
 
-/// Checks a segment that should be on disk completely, and loads its state. Returns false if it must be recovered.
-fn check_and_load(segment: &LogSegment, clean_shutdown: bool, index_interval_bytes: u64) -> Result<bool> {
-    match segment.sanity_check(!clean_shutdown).and_then(|()| segment.load_indexed(index_interval_bytes)) {
+/// Checks a segment that should be on disk completely, and loads its state. Returns false if it
+/// must be recovered.
+fn check_and_load(
+    segment: &LogSegment,
+    clean_shutdown: bool,
+    index_interval_bytes: u64,
+) -> Result<bool> {
+    match segment
+        .sanity_check(!clean_shutdown)
+        .and_then(|()| segment.load_indexed(index_interval_bytes))
+    {
         Ok(()) => Ok(true),
         Err(error @ StorageError::Io { .. }) => Err(error),
         Err(error) => {

@@ -18,7 +18,8 @@ pub struct LogReader {
     shared: Arc<SharedLog>,
 }
 
-/// A log at one moment. Appends, retention, compaction and DeleteRecords do not change it: it keeps the segments that they remove.
+/// A log at one moment. Appends, retention, compaction and DeleteRecords do not change it: it keeps
+/// the segments that they remove.
 ///
 /// A truncation does change it, because it cuts a segment in place. Only followers truncate.
 #[derive(Debug, Clone)]
@@ -35,11 +36,13 @@ pub struct FetchData {
     pub records: Bytes,
     /// Size of the first batch, even if it was too large to be returned; 0 if there is no batch.
     pub first_batch_bytes: usize,
-    /// Offset of the first batch, which may be below the requested offset. The requested offset if there is no batch.
+    /// Offset of the first batch, which may be below the requested offset. The requested offset if
+    /// there is no batch.
     pub first_offset: i64,
     /// Offset after the last batch. The requested offset if there is no batch.
     pub next_offset: i64,
-    /// Whether a later segment begins below the upper bound. A read never leaves its segment, so waiting would not make this one larger.
+    /// Whether a later segment begins below the upper bound. A read never leaves its segment, so
+    /// waiting would not make this one larger.
     pub has_later_segment: bool,
     /// The log start offset at the time of the read.
     pub log_start_offset: i64,
@@ -82,7 +85,8 @@ impl LogReader {
         self.shared.log_end_offset()
     }
 
-    /// The start of the first transaction whose marker is not below the high watermark, or else the high watermark.
+    /// The start of the first transaction whose marker is not below the high watermark, or else the
+    /// high watermark.
     #[must_use]
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
         let first = self.shared.unstable.advance(high_watermark);
@@ -97,27 +101,34 @@ impl LogReader {
     /// The log as it is now. Use one view for all parts of a response.
     #[must_use]
     pub fn view(&self) -> LogView {
-        // Reading the values in this order guarantees that the segments contain all records from the start offset to the end offset.
+        // Reading the values in this order guarantees that the segments contain all records from
+        // the start offset to the end offset.
         let end = self.log_end_offset();
         let segments = self.shared.segments();
         let log_start_offset = self.log_start_offset();
         LogView { segments, log_start_offset, log_end_offset: end.max(log_start_offset) }
     }
 
-    /// [`LogView::aborted_transactions`] of a new view. For records that were read before, ask the view that they came from.
+    /// [`LogView::aborted_transactions`] of a new view. For records that were read before, ask the
+    /// view that they came from.
     #[must_use]
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
         self.view().aborted_transactions(from, to)
     }
 
-    /// Passes consistent values of leader epochs and log end offset to `inspect`. It must be fast: appends may wait for it.
-    pub fn with_leader_epochs<T>(&self, inspect: impl FnOnce(&LeaderEpochFileCache, i64) -> T) -> T {
+    /// Passes consistent values of leader epochs and log end offset to `inspect`. It must be fast:
+    /// appends may wait for it.
+    pub fn with_leader_epochs<T>(
+        &self,
+        inspect: impl FnOnce(&LeaderEpochFileCache, i64) -> T,
+    ) -> T {
         let epochs = self.shared.leader_epochs.read();
         inspect(&epochs, self.log_end_offset())
     }
 
-    /// An upper bound for the size of the data from `offset` on, if all of it is in the active segment: it was written recently, so it is
-    /// probably in the page cache. `None` if a read may have to wait for the disk.
+    /// An upper bound for the size of the data from `offset` on, if all of it is in the active
+    /// segment: it was written recently, so it is probably in the page cache. `None` if a read may
+    /// have to wait for the disk.
     #[must_use]
     pub fn recent_bytes_from(&self, offset: i64) -> Option<u64> {
         if offset >= self.log_end_offset() {
@@ -178,10 +189,12 @@ impl LogView {
         self.log_end_offset
     }
 
-    /// The aborted transactions that overlap the offsets `from..to`, in the order of their abort markers. Does not wait for the disk.
+    /// The aborted transactions that overlap the offsets `from..to`, in the order of their abort
+    /// markers. Does not wait for the disk.
     ///
-    /// Kafka returns them in this order too, so a client must sort them by their first offsets. If this log did that, a client that
-    /// forgets it would pass its tests here, and show aborted records on Kafka.
+    /// Kafka returns them in this order too, so a client must sort them by their first offsets. If
+    /// this log did that, a client that forgets it would pass its tests here, and show aborted
+    /// records on Kafka.
     #[must_use]
     pub fn aborted_transactions(&self, from: i64, to: i64) -> Vec<AbortedTxn> {
         let mut found = Vec::new();
@@ -203,11 +216,13 @@ impl LogView {
 
     /// Reads complete batches, starting with the one that contains `start_offset`.
     ///
-    /// Returns at most `max_bytes`, but with `min_one_message` at least one batch of any size. Returns no batch that starts at or after
-    /// `upper_bound_offset`, which is the high watermark for consumers and the log end offset for followers.
+    /// Returns at most `max_bytes`, but with `min_one_message` at least one batch of any size.
+    /// Returns no batch that starts at or after `upper_bound_offset`, which is the high watermark
+    /// for consumers and the log end offset for followers.
     ///
     /// # Errors
-    /// [`StorageError::OffsetOutOfRange`] for an offset before the start or after the end of the log, or a storage error.
+    /// [`StorageError::OffsetOutOfRange`] for an offset before the start or after the end of the
+    /// log, or a storage error.
     pub fn read(
         &self,
         start_offset: i64,
@@ -234,8 +249,9 @@ impl LogView {
             return Ok(data);
         }
         // In a compacted log, this segment may end before the requested offset.
-        let first =
-            segments.partition_point(|segment| segment.base_offset() <= start_offset).saturating_sub(1);
+        let first = segments
+            .partition_point(|segment| segment.base_offset() <= start_offset)
+            .saturating_sub(1);
         for (index, segment) in segments.iter().enumerate().skip(first) {
             if let Some(found) = segment.read(start_offset, max_bytes, bound, min_one_message)? {
                 data.first_offset = found.first_offset;
@@ -257,7 +273,8 @@ impl LogView {
     pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampAndOffset>> {
         let start = self.log_start_offset;
         for segment in self.segments.iter().filter(|segment| segment.max_timestamp() >= timestamp) {
-            let Some((mut scanner, scanned)) = segment.find_batch_by_timestamp(timestamp, start)? else {
+            let Some((mut scanner, scanned)) = segment.find_batch_by_timestamp(timestamp, start)?
+            else {
                 continue;
             };
             let batch = scanner.read(&scanned)?;
@@ -265,7 +282,8 @@ impl LogView {
             if found.is_some() {
                 return Ok(found.filter(|found| found.offset < self.log_end_offset));
             }
-            // The matching records of this batch are before the log start offset. Continue with the next batches.
+            // The matching records of this batch are before the log start offset. Continue with the
+            // next batches.
             while let Some(scanned) = scanner.next()? {
                 // Compaction may have removed all records of a batch.
                 if scanned.header.max_timestamp >= timestamp && scanned.header.record_count > 0 {
@@ -277,7 +295,8 @@ impl LogView {
         Ok(None)
     }
 
-    /// Finds the first record with the largest timestamp (ListOffsets with −3, KIP-734). `None` for an empty log.
+    /// Finds the first record with the largest timestamp (ListOffsets with −3, KIP-734). `None` for
+    /// an empty log.
     ///
     /// # Errors
     /// Like [`offset_for_timestamp`](Self::offset_for_timestamp).
@@ -291,13 +310,28 @@ impl LogView {
     }
 }
 
-/// The first record of a batch for which `wanted` returns true. Its arguments are timestamp and offset.
-fn find_record(batch: &RecordBatch, wanted: impl Fn(i64, i64) -> bool) -> Result<Option<TimestampAndOffset>> {
-    let BatchHeader { max_timestamp, base_offset, partition_leader_epoch: leader_epoch, attributes, .. } =
-        *batch.header();
+/// The first record of a batch for which `wanted` returns true. Its arguments are timestamp and
+/// offset.
+fn find_record(
+    batch: &RecordBatch,
+    wanted: impl Fn(i64, i64) -> bool,
+) -> Result<Option<TimestampAndOffset>> {
+    let BatchHeader {
+        max_timestamp,
+        base_offset,
+        partition_leader_epoch: leader_epoch,
+        attributes,
+        ..
+    } = *batch.header();
     // All records have the timestamp of the batch, so there is no need to decompress it.
-    if attributes.timestamp_type() == TimestampType::LogAppendTime && wanted(max_timestamp, base_offset) {
-        return Ok(Some(TimestampAndOffset { timestamp: max_timestamp, offset: base_offset, leader_epoch }));
+    if attributes.timestamp_type() == TimestampType::LogAppendTime
+        && wanted(max_timestamp, base_offset)
+    {
+        return Ok(Some(TimestampAndOffset {
+            timestamp: max_timestamp,
+            offset: base_offset,
+            leader_epoch,
+        }));
     }
     Ok(read_inflated(|limit| {
         for record in batch.records(limit)? {

@@ -1,5 +1,6 @@
-//! Validation of batches before the leader stores them, including checks against the transactions of their producers (Kafka:
-//! `LogValidator`, `UnifiedLog.analyzeAndValidateRecords`, `ProducerAppendInfo`).
+//! Validation of batches before the leader stores them, including checks against the transactions
+//! of their producers (Kafka: `LogValidator`, `UnifiedLog.analyzeAndValidateRecords`,
+//! `ProducerAppendInfo`).
 
 use bytes::Bytes;
 use milena_protocol::records::{
@@ -22,7 +23,8 @@ static LARGE_BATCH: Mutex<()> = Mutex::new(());
 /// Validating this amount of uncompressed records takes well under a millisecond.
 const FAST_VALIDATION_BYTES: usize = 1024 * 1024;
 
-/// A compressed batch up to this size is quick to validate, unless it is compressed more than [`FAST_VALIDATION_RATIO`] times.
+/// A compressed batch up to this size is quick to validate, unless it is compressed more than
+/// [`FAST_VALIDATION_RATIO`] times.
 const FAST_VALIDATION_COMPRESSED_BYTES: usize = 8 * 1024;
 const FAST_VALIDATION_RATIO: usize = 16;
 
@@ -72,18 +74,22 @@ pub struct ValidatedRecords {
 }
 
 impl ValidatedRecords {
-    /// Validates batches of a client or a coordinator. Corrects the largest timestamp in the headers if necessary (Kafka:
-    /// `LogValidator.validateMessagesAndAssignOffsets`).
+    /// Validates batches of a client or a coordinator. Corrects the largest timestamp in the
+    /// headers if necessary (Kafka: `LogValidator.validateMessagesAndAssignOffsets`).
     ///
     /// # Errors
     /// An invalid batch, with its [`ErrorKind`](crate::ErrorKind).
     pub fn new(records: Bytes, origin: AppendOrigin) -> Result<Self> {
-        Self::validate(records, origin, |batch| read_inflated(|limit| batch.validate_records(limit)))
+        Self::validate(records, origin, |batch| {
+            read_inflated(|limit| batch.validate_records(limit))
+        })
     }
 
-    /// Like [`new`](Self::new), but its time is bounded by the size of `records`, and it waits for no lock.
+    /// Like [`new`](Self::new), but its time is bounded by the size of `records`, and it waits for
+    /// no lock.
     ///
-    /// Returns `None` if the records are invalid, or compressed too well for that. [`new`](Self::new) then decides.
+    /// Returns `None` if the records are invalid, or compressed too well for that.
+    /// [`new`](Self::new) then decides.
     #[must_use]
     pub fn at_once(records: Bytes, origin: AppendOrigin) -> Option<Self> {
         let limit = |batch: &RecordBatch| batch.bytes().len().saturating_mul(FAST_VALIDATION_RATIO);
@@ -105,8 +111,11 @@ impl ValidatedRecords {
                 batches.len()
             ));
         }
-        let mut all =
-            RecordsInfo { min_timestamp: None, max_timestamp: NO_TIMESTAMP, first_without_key: None };
+        let mut all = RecordsInfo {
+            min_timestamp: None,
+            max_timestamp: NO_TIMESTAMP,
+            first_without_key: None,
+        };
         for batch in &mut batches {
             validate_header(batch.header(), origin)?;
             let info = read_records(batch).or_else(|error| invalid(error.to_string()))?;
@@ -123,22 +132,26 @@ impl ValidatedRecords {
     /// Whether this is a client's batch with a different codec than the topic's `compression.type`.
     #[must_use]
     pub fn needs_recompression(&self, config: &LogConfig) -> bool {
-        let differs =
-            |codec| self.batches.iter().any(|batch| batch.header().attributes.compression() != Ok(codec));
+        let differs = |codec| {
+            self.batches.iter().any(|batch| batch.header().attributes.compression() != Ok(codec))
+        };
         self.origin == AppendOrigin::Client && config.compression_type.is_some_and(differs)
     }
 
-    /// Gives the batches the codec of the topic's `compression.type`. This takes long, so call it without the lock of the log.
+    /// Gives the batches the codec of the topic's `compression.type`. This takes long, so call it
+    /// without the lock of the log.
     ///
     /// # Errors
-    /// The topic refuses the records. As in Kafka, a batch must fit into `max.message.bytes` both as it was sent and as it is stored.
+    /// The topic refuses the records. As in Kafka, a batch must fit into `max.message.bytes` both
+    /// as it was sent and as it is stored.
     pub fn recompress(mut self, config: &LogConfig, now_ms: i64) -> Result<Self> {
         let Some(codec) = config.compression_type else { return Ok(self) };
         self.check_config(config, now_ms)?;
         for batch in &mut self.batches {
             *batch = read_inflated(|limit| batch.with_compression(codec, limit))?;
         }
-        // The append checks this too, but a batch that has become huge must not wait in memory for the log's lock.
+        // The append checks this too, but a batch that has become huge must not wait in memory for
+        // the log's lock.
         self.check_config(config, now_ms)?;
         Ok(self)
     }
@@ -149,13 +162,16 @@ impl ValidatedRecords {
         Self { check, ..self }
     }
 
-    /// Returns the indexes of the records of a client's batch whose key or timestamp the topic refuses (KIP-467). Reads all records again.
+    /// Returns the indexes of the records of a client's batch whose key or timestamp the topic
+    /// refuses (KIP-467). Reads all records again.
     ///
-    /// Returns `None` if the batch is invalid, or compressed so well that the list would be larger than the batch.
+    /// Returns `None` if the batch is invalid, or compressed so well that the list would be larger
+    /// than the batch.
     #[must_use]
     pub fn find_refused(mut batch: Bytes, config: &LogConfig, now_ms: i64) -> Option<Vec<i32>> {
         let limit = batch.len() / MIN_RECORD_BYTES;
-        let records = RecordBatch::parse(&mut batch).ok()?.records(CONCURRENT_INFLATED_BYTES).ok()?;
+        let records =
+            RecordBatch::parse(&mut batch).ok()?.records(CONCURRENT_INFLATED_BYTES).ok()?;
         let mut refused = Vec::new();
         for (record, index) in records.zip(0..) {
             let record = record.ok()?;
@@ -181,7 +197,8 @@ impl ValidatedRecords {
             return Ok(());
         }
         let to_size = |setting| usize::try_from(setting).unwrap_or(0);
-        let (limit, segment_bytes) = (to_size(config.max_message_bytes), to_size(config.segment_bytes));
+        let (limit, segment_bytes) =
+            (to_size(config.max_message_bytes), to_size(config.segment_bytes));
         let sizes = self.batches.iter().map(|batch| batch.bytes().len());
         if let Some(size) = sizes.clone().find(|size| *size > limit) {
             return Err(StorageError::MessageTooLarge { size, limit });
@@ -204,7 +221,9 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
     }
     if i64::from(header.last_offset_delta) + 1 != i64::from(header.record_count) {
         let (delta, count) = (header.last_offset_delta, header.record_count);
-        return invalid(format!("the last offset delta is {delta}, but the batch has {count} records"));
+        return invalid(format!(
+            "the last offset delta is {delta}, but the batch has {count} records"
+        ));
     }
     if origin == AppendOrigin::Client {
         if header.attributes.is_control() {
@@ -216,7 +235,8 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
         if header.has_producer_id() && (header.base_sequence < 0 || header.producer_epoch < 0) {
             let (sequence, epoch) = (header.base_sequence, header.producer_epoch);
             return invalid(format!(
-                "the batch has a producer id, but sequence number {sequence} and producer epoch {epoch}"
+                "the batch has a producer id, but sequence number {sequence} and producer epoch \
+                 {epoch}"
             ));
         }
         if header.attributes.is_transactional() && !header.has_producer_id() {
@@ -226,8 +246,9 @@ fn validate_header(header: &BatchHeader, origin: AppendOrigin) -> Result<()> {
     Ok(())
 }
 
-/// Calls `read` with the size limit for a decompressed batch. Batches of up to a few megabytes are decompressed concurrently, larger ones
-/// only one at a time in this process. So many small requests cannot use up all memory.
+/// Calls `read` with the size limit for a decompressed batch. Batches of up to a few megabytes are
+/// decompressed concurrently, larger ones only one at a time in this process. So many small
+/// requests cannot use up all memory.
 pub(super) fn read_inflated<T>(
     read: impl Fn(usize) -> std::result::Result<T, RecordsError>,
 ) -> std::result::Result<T, RecordsError> {
@@ -245,13 +266,16 @@ fn validate_keys_and_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: 
         validate_timestamps(info, config, now_ms)?;
     }
     if let Some(index) = info.first_without_key.filter(|_| config.cleanup_policy.compact) {
-        return invalid(format!("record {index} has no key: records of a compacted topic need one"));
+        return invalid(format!(
+            "record {index} has no key: records of a compacted topic need one"
+        ));
     }
     Ok(())
 }
 
 fn validate_timestamps(info: &RecordsInfo, config: &LogConfig, now_ms: i64) -> Result<()> {
-    let (before, after) = (config.message_timestamp_before_max_ms, config.message_timestamp_after_max_ms);
+    let (before, after) =
+        (config.message_timestamp_before_max_ms, config.message_timestamp_after_max_ms);
     let Some(oldest) = info.min_timestamp else { return Ok(()) };
     let (timestamp, allowed) = if now_ms.saturating_sub(oldest) > before {
         (oldest, format!("message.timestamp.before.max.ms={before}"))
@@ -279,11 +303,13 @@ pub struct VerificationGuard {
 /// An additional condition for an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionCheck {
-    /// The log has no marker of the producer that is newer than the guard. After such a marker, the batch would begin a transaction that
-    /// never ends.
+    /// The log has no marker of the producer that is newer than the guard. After such a marker, the
+    /// batch would begin a transaction that never ends.
     NoMarkerSince(VerificationGuard),
-    /// The log still knows the epoch of each marker that is newer than the guard (transaction version 2).
+    /// The log still knows the epoch of each marker that is newer than the guard (transaction
+    /// version 2).
     KnowsMarkersSince(VerificationGuard),
-    /// The marker has a higher epoch than the transaction that it ends (transaction version 2). Otherwise it is a late copy.
+    /// The marker has a higher epoch than the transaction that it ends (transaction version 2).
+    /// Otherwise it is a late copy.
     MarkerBumpsEpoch,
 }

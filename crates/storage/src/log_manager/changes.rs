@@ -29,7 +29,8 @@ impl LogManager {
     /// Returns the log of a partition. Creates it if it does not exist.
     ///
     /// # Errors
-    /// [`StorageError::InvalidState`] for an invalid topic name or a log with another topic id, or a storage error.
+    /// [`StorageError::InvalidState`] for an invalid topic name or a log with another topic id, or
+    /// a storage error.
     pub fn get_or_create(
         &self,
         topic_partition: &TopicPartition,
@@ -52,15 +53,19 @@ impl LogManager {
         let mut topic_ids = self.topic_ids.lock();
         let is_new = |name: &TopicPartition| self.get(name).is_none() && check_name(name).is_ok();
         let new = wanted.iter().filter(|(name, _)| is_new(name));
-        let new: Vec<_> = new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
-        let prepared = self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
+        let new: Vec<_> =
+            new.filter_map(|(name, new)| Some((name.clone(), new.topic_id?))).collect();
+        let prepared =
+            self.remove_stale_checkpoints(wanted.keys()).and_then(|()| topic_ids.append(&new));
         let open = |(name, new): (TopicPartition, NewLog)| {
             let opened = prepared.clone().and_then(|()| self.get_or_open(&name, new, now_ms));
             Ok((name, opened))
         };
         let threads = self.options.recovery_threads.min(new.len() / LOGS_PER_THREAD);
-        let opened: BTreeMap<_, _> =
-            in_parallel(wanted.into_iter().collect(), threads, open).into_iter().flatten().collect();
+        let opened: BTreeMap<_, _> = in_parallel(wanted.into_iter().collect(), threads, open)
+            .into_iter()
+            .flatten()
+            .collect();
         let mut logs = self.logs.write();
         for handle in opened.values().flatten() {
             logs.insert(handle.topic_partition().clone(), Arc::clone(handle));
@@ -68,14 +73,21 @@ impl LogManager {
         opened
     }
 
-    fn get_or_open(&self, name: &TopicPartition, new: NewLog, now_ms: i64) -> Result<Arc<LogHandle>> {
+    fn get_or_open(
+        &self,
+        name: &TopicPartition,
+        new: NewLog,
+        now_ms: i64,
+    ) -> Result<Arc<LogHandle>> {
         check_name(name)?;
         let NewLog { topic_id, config } = new;
         let handle = match self.get(name) {
             Some(handle) => handle,
             None => {
-                let options = LogOptions { config, clean_shutdown: true, topic_id, ..self.log_options() };
-                let log = Log::open(Arc::clone(&self.fs), &self.dir, name.clone(), options, now_ms)?;
+                let options =
+                    LogOptions { config, clean_shutdown: true, topic_id, ..self.log_options() };
+                let log =
+                    Log::open(Arc::clone(&self.fs), &self.dir, name.clone(), options, now_ms)?;
                 LogHandle::new(log, Arc::clone(&self.dir_lock))
             }
         };
@@ -85,8 +97,9 @@ impl LogManager {
         Ok(handle)
     }
 
-    /// Removes deleted logs with these names from the checkpoint files. After a crash, their entries would apply to the new logs: recovery
-    /// would skip records before the old recovery point, or hide those before the old start offset.
+    /// Removes deleted logs with these names from the checkpoint files. After a crash, their
+    /// entries would apply to the new logs: recovery would skip records before the old recovery
+    /// point, or hide those before the old start offset.
     fn remove_stale_checkpoints<'a>(
         &self,
         mut wanted: impl Iterator<Item = &'a TopicPartition>,
@@ -110,8 +123,12 @@ impl LogManager {
         failures.pop().map_or(Ok(existed), |(_, error)| Err(error))
     }
 
-    /// Deletes the logs of partitions, if they exist, with one sync. Returns those that could not be deleted.
-    pub fn delete_all(&self, names: &BTreeSet<TopicPartition>) -> Vec<(TopicPartition, StorageError)> {
+    /// Deletes the logs of partitions, if they exist, with one sync. Returns those that could not
+    /// be deleted.
+    pub fn delete_all(
+        &self,
+        names: &BTreeSet<TopicPartition>,
+    ) -> Vec<(TopicPartition, StorageError)> {
         let _deletion_lock = self.deletion_lock.lock();
         let removed: Vec<_> = {
             let mut logs = self.logs.write();
@@ -120,7 +137,9 @@ impl LogManager {
         if removed.is_empty() {
             return Vec::new();
         }
-        self.deleted_logs.lock().extend(removed.iter().map(|handle| handle.topic_partition().clone()));
+        self.deleted_logs
+            .lock()
+            .extend(removed.iter().map(|handle| handle.topic_partition().clone()));
         let mut failures = Vec::new();
         let mut dirs = Vec::new();
         for handle in removed {
@@ -131,7 +150,8 @@ impl LogManager {
                 Err(error) => failures.push((name.clone(), error)),
             }
         }
-        // After this sync, a crash leaves only directories that the next start deletes. Before it, all logs are complete.
+        // After this sync, a crash leaves only directories that the next start deletes. Before it,
+        // all logs are complete.
         if let Err(error) = self.fs.sync_dir(&self.dir).at(&self.dir) {
             failures.extend(dirs.into_iter().map(|(name, _)| (name, error.clone())));
             return failures;
@@ -144,7 +164,8 @@ impl LogManager {
         failures
     }
 
-    /// Removes a log, but keeps its files in a renamed directory. Returns the new path, or `None` if there is no such log.
+    /// Removes a log, but keeps its files in a renamed directory. Returns the new path, or `None`
+    /// if there is no such log.
     ///
     /// # Errors
     /// Storage errors.

@@ -10,7 +10,8 @@ use crate::error::{IoContext, Result};
 use crate::fs::write_file_atomically;
 use crate::log::PendingClose;
 
-/// Number of logs that sync their own files at the same time, unless there is only one recovery thread. The disk can combine these syncs.
+/// Number of logs that sync their own files at the same time, unless there is only one recovery
+/// thread. The disk can combine these syncs.
 const SYNC_THREADS: usize = 16;
 
 type ClosingLog = (Arc<LogHandle>, PendingClose);
@@ -44,7 +45,8 @@ impl LogManager {
         self.shutdown_in_epoch(None)
     }
 
-    /// Like [`shutdown`](Self::shutdown), and saves the broker epoch for [`clean_shutdown_epoch`](Self::clean_shutdown_epoch) (KIP-966).
+    /// Like [`shutdown`](Self::shutdown), and saves the broker epoch for
+    /// [`clean_shutdown_epoch`](Self::clean_shutdown_epoch) (KIP-966).
     ///
     /// # Errors
     /// Like [`shutdown`](Self::shutdown).
@@ -67,11 +69,16 @@ impl LogManager {
             ))
         });
         let (sizes, closing): (Vec<_>, Vec<_>) = begun.into_iter().unzip();
-        let closing =
-            self.sync_all(closing.into_iter().flatten().collect(), PendingClose::sync_files, &failed);
+        let closing = self.sync_all(
+            closing.into_iter().flatten().collect(),
+            PendingClose::sync_files,
+            &failed,
+        );
         let closing = failed.each(closing, threads, |log| log.1.rename_files().map(|()| log));
         let closing = self.sync_all(closing, PendingClose::sync_dirs, &failed);
-        failed.each(closing, threads, |(handle, pending)| handle.log().lock().complete_close(&pending));
+        failed.each(closing, threads, |(handle, pending)| {
+            handle.log().lock().complete_close(&pending)
+        });
         failed.0.into_inner()?;
 
         self.checkpoint_recovery_points()?;
@@ -90,7 +97,9 @@ impl LogManager {
         if logs.len() >= self.options.volume_sync_logs {
             match self.dir_lock.sync_volume() {
                 Ok(()) => return logs,
-                Err(error) => tracing::debug!(%error, "cannot sync the volume: each log syncs its files"),
+                Err(error) => {
+                    tracing::debug!(%error, "cannot sync the volume: each log syncs its files")
+                }
             }
         }
         let threads = self.options.recovery_threads;

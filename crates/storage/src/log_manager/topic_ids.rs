@@ -19,8 +19,9 @@ const MAX_STALE_LINES: usize = 1_000;
 
 /// Stores the topic id of each log before the log is created.
 ///
-/// `partition.metadata` in the log's directory is written without a sync, so it may be empty after a power cut. Without an id, the log of a
-/// deleted topic could be used for a new topic with the same name.
+/// `partition.metadata` in the log's directory is written without a sync, so it may be empty after
+/// a power cut. Without an id, the log of a deleted topic could be used for a new topic with the
+/// same name.
 ///
 /// Format: one line `topic partition id` for each log. The last line for a log wins.
 #[derive(Debug)]
@@ -32,7 +33,8 @@ pub(super) struct TopicIdJournal {
 }
 
 impl TopicIdJournal {
-    /// Reads the journal of a log directory. Ignores lines that a power cut has damaged: their logs were not created yet.
+    /// Reads the journal of a log directory. Ignores lines that a power cut has damaged: their logs
+    /// were not created yet.
     pub(super) fn open(fs: SharedFileSystem, log_dir: &Path) -> Self {
         let path = log_dir.join(JOURNAL_FILE);
         let content = read_file(&*fs, &path, MAX_FILE_BYTES).unwrap_or_else(|error| {
@@ -42,7 +44,12 @@ impl TopicIdJournal {
             bytes::Bytes::new()
         });
         let text = String::from_utf8_lossy(&content);
-        Self { fs, path, ids: text.lines().filter_map(parse).collect(), lines: text.lines().count() }
+        Self {
+            fs,
+            path,
+            ids: text.lines().filter_map(parse).collect(),
+            lines: text.lines().count(),
+        }
     }
 
     /// The topic id of a log in this directory.
@@ -59,7 +66,8 @@ impl TopicIdJournal {
         let file = self.fs.open(&self.path, OpenMode::Create).at(&self.path)?;
         // Start a new line, because an earlier failed write may have left half a line.
         let text = format!("\n{}", lines(new));
-        let written = file.len().and_then(|end| file.write_all_at(&mut [IoSlice::new(text.as_bytes())], end));
+        let written =
+            file.len().and_then(|end| file.write_all_at(&mut [IoSlice::new(text.as_bytes())], end));
         written.and_then(|()| file.sync_all()).at(&self.path)?;
         if let Some(dir) = self.path.parent().filter(|_| is_new) {
             self.fs.sync_dir(dir).at(dir)?;
@@ -93,7 +101,8 @@ fn lines(ids: &[(TopicPartition, Uuid)]) -> String {
 
 fn parse(line: &str) -> Option<(TopicPartition, Uuid)> {
     let mut words = line.split(' ');
-    let (topic, partition, id) = (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    let (topic, partition, id) =
+        (words.next()?, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
     words.next().is_none().then(|| (TopicPartition::new(topic, partition), id))
 }
 

@@ -1,8 +1,10 @@
-//! `.snapshot` files: the producer state at an offset, so that recovery need not read the whole log.
+//! `.snapshot` files: the producer state at an offset, so that recovery need not read the whole
+//! log.
 //!
-//! Kafka's format, version 1: version i16, CRC-32C u32 of the rest, number of producers i32. Then for each producer: producer id i64, epoch
-//! i16, last sequence number i32, last offset i64, offset delta i32, timestamp i64, coordinator epoch i32, first offset of the open
-//! transaction i64 (−1 for none). The file contains only the last batch of each producer.
+//! Kafka's format, version 1: version i16, CRC-32C u32 of the rest, number of producers i32. Then
+//! for each producer: producer id i64, epoch i16, last sequence number i32, last offset i64, offset
+//! delta i32, timestamp i64, coordinator epoch i32, first offset of the open transaction i64 (−1
+//! for none). The file contains only the last batch of each producer.
 
 use std::path::Path;
 
@@ -24,7 +26,11 @@ const ENTRY_BYTES: usize = 46;
 const MAX_FILE_BYTES: usize = 512 * 1024 * 1024;
 
 /// Writes and syncs a snapshot.
-pub(crate) fn write_snapshot(fs: &dyn FileSystem, path: &Path, state: &ProducerStateManager) -> Result<()> {
+pub(crate) fn write_snapshot(
+    fs: &dyn FileSystem,
+    path: &Path,
+    state: &ProducerStateManager,
+) -> Result<()> {
     write_file_atomically(fs, path, &encode(state)).at(path)
 }
 
@@ -50,8 +56,12 @@ fn encode(state: &ProducerStateManager) -> Vec<u8> {
     let mut entries = Vec::with_capacity(4 + state.producers.len() * ENTRY_BYTES);
     entries.put_i32(i32::try_from(state.producers.len()).unwrap_or(i32::MAX));
     for (id, entry) in state.producers() {
-        let none =
-            BatchMetadata { last_sequence: NO_SEQUENCE, last_offset: -1, offset_delta: 0, timestamp: -1 };
+        let none = BatchMetadata {
+            last_sequence: NO_SEQUENCE,
+            last_offset: -1,
+            offset_delta: 0,
+            timestamp: -1,
+        };
         let last = entry.batches.back().copied().unwrap_or(none);
         entries.put_i64(id);
         entries.put_i16(entry.producer_epoch);
@@ -104,7 +114,12 @@ fn decode_entry(bytes: &mut &[u8]) -> Result<(i64, ProducerStateEntry), bytes::T
     entry.coordinator_epoch = bytes.try_get_i32()?;
     entry.current_txn_first_offset = Some(bytes.try_get_i64()?).filter(|offset| *offset >= 0);
     if last_sequence != NO_SEQUENCE {
-        entry.batches.push_back(BatchMetadata { last_sequence, last_offset, offset_delta, timestamp });
+        entry.batches.push_back(BatchMetadata {
+            last_sequence,
+            last_offset,
+            offset_delta,
+            timestamp,
+        });
     }
     Ok((id, entry))
 }

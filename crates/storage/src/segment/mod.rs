@@ -25,10 +25,12 @@ pub(crate) const INDEX_SUFFIX: &str = "index";
 const TIME_INDEX_SUFFIX: &str = "timeindex";
 /// `.txnindex`: aborted transactions.
 pub(crate) const TXN_INDEX_SUFFIX: &str = "txnindex";
-/// `.hasaborts`: the number of entries of the `.txnindex`. Most segments have no such index, so its loss would not show otherwise.
+/// `.hasaborts`: the number of entries of the `.txnindex`. Most segments have no such index, so its
+/// loss would not show otherwise.
 pub(crate) const HAS_ABORTS_SUFFIX: &str = "hasaborts";
 /// All files of a segment except the batches.
-pub(crate) const INDEXES: [&str; 4] = [INDEX_SUFFIX, TIME_INDEX_SUFFIX, HAS_ABORTS_SUFFIX, TXN_INDEX_SUFFIX];
+pub(crate) const INDEXES: [&str; 4] =
+    [INDEX_SUFFIX, TIME_INDEX_SUFFIX, HAS_ABORTS_SUFFIX, TXN_INDEX_SUFFIX];
 
 /// The path of a segment's file: the base offset with 20 digits, and a suffix.
 pub(crate) fn segment_file(dir: &Path, base_offset: i64, suffix: &str) -> PathBuf {
@@ -42,7 +44,8 @@ pub(crate) fn parse_segment_file(name: &str) -> Option<(i64, &str)> {
     is_offset.then(|| digits.parse().ok()).flatten().map(|offset| (offset, suffix))
 }
 
-/// A segment. One thread appends, the one that has the `Log`. Any number of threads can read at the same time.
+/// A segment. One thread appends, the one that has the `Log`. Any number of threads can read at the
+/// same time.
 #[derive(Debug)]
 pub(crate) struct LogSegment {
     base_offset: i64,
@@ -71,13 +74,19 @@ struct SegmentProgress {
 }
 
 impl LogSegment {
-    /// Opens the files of a segment, and creates missing ones. Does not read them: call [`load`](Self::load) or [`recover`](Self::recover)
-    /// next.
-    pub(crate) fn open(fs: &dyn FileSystem, dir: &Path, base_offset: i64, now_ms: i64) -> Result<Self> {
+    /// Opens the files of a segment, and creates missing ones. Does not read them: call
+    /// [`load`](Self::load) or [`recover`](Self::recover) next.
+    pub(crate) fn open(
+        fs: &dyn FileSystem,
+        dir: &Path,
+        base_offset: i64,
+        now_ms: i64,
+    ) -> Result<Self> {
         Self::open_with_suffix(fs, dir, base_offset, "", now_ms)
     }
 
-    /// Like [`open`](Self::open), for files with the additional suffix `extra`. They are not part of the log.
+    /// Like [`open`](Self::open), for files with the additional suffix `extra`. They are not part
+    /// of the log.
     pub(crate) fn open_with_suffix(
         fs: &dyn FileSystem,
         dir: &Path,
@@ -135,7 +144,8 @@ impl LogSegment {
         self.progress.lock().max_timestamp
     }
 
-    /// The largest timestamp, or the time when the segment was created or opened if no batch has one. Retention uses it.
+    /// The largest timestamp, or the time when the segment was created or opened if no batch has
+    /// one. Retention uses it.
     pub(crate) fn newest_timestamp(&self) -> i64 {
         let progress = *self.progress.lock();
         if progress.max_timestamp >= 0 { progress.max_timestamp } else { progress.created_ms }
@@ -152,7 +162,13 @@ impl LogSegment {
     }
 
     /// Whether batches of `len` bytes need a new segment (Kafka: `LogSegment.shouldRoll`).
-    pub(crate) fn should_roll(&self, roll: &RollParams, len: usize, last: &BatchHeader, now_ms: i64) -> bool {
+    pub(crate) fn should_roll(
+        &self,
+        roll: &RollParams,
+        len: usize,
+        last: &BatchHeader,
+        now_ms: i64,
+    ) -> bool {
         let size = self.size();
         let progress = *self.progress.lock();
         let waited = match progress.first_timestamp {
@@ -166,13 +182,14 @@ impl LogSegment {
         (size > 0 && full) || !self.can_hold(last.last_offset())
     }
 
-    /// Whether the segment can contain this last offset: the indexes can address it, and there is an offset after it.
+    /// Whether the segment can contain this last offset: the indexes can address it, and there is
+    /// an offset after it.
     pub(crate) fn can_hold(&self, last_offset: i64) -> bool {
         self.relative(last_offset).is_some() && last_offset < i64::MAX
     }
 
-    /// Writes `parts`, which contain the batches of `headers`, and adds index entries. The batches become readable when the log updates its
-    /// end offset.
+    /// Writes `parts`, which contain the batches of `headers`, and adds index entries. The batches
+    /// become readable when the log updates its end offset.
     ///
     /// # Errors
     /// After an error, nothing was appended. [`StorageError::Poisoned`] if that is uncertain.
@@ -189,14 +206,18 @@ impl LogSegment {
                 return Err(error).at(&self.path);
             }
             if let Err(truncate) = self.file.truncate(position) {
-                let reason = format!("a write failed ({error}) and could not be undone ({truncate})");
+                let reason =
+                    format!("a write failed ({error}) and could not be undone ({truncate})");
                 return Err(StorageError::Poisoned { path: self.path.clone(), reason });
             }
             return Err(error).at(&self.path);
         }
         let mut end = position;
         for header in headers {
-            self.update_indexes(&ScannedBatch { position: end, header: *header }, index_interval_bytes);
+            self.update_indexes(
+                &ScannedBatch { position: end, header: *header },
+                index_interval_bytes,
+            );
             end += header.size_in_bytes() as u64;
             self.next_offset.store(header.next_offset(), Ordering::Release);
         }
@@ -204,7 +225,8 @@ impl LogSegment {
         Ok(())
     }
 
-    /// Updates the indexes and the largest timestamp for a batch. If an index entry cannot be written, lookups are only slower.
+    /// Updates the indexes and the largest timestamp for a batch. If an index entry cannot be
+    /// written, lookups are only slower.
     fn update_indexes(&self, batch: &ScannedBatch, index_interval_bytes: u64) {
         let header = &batch.header;
         let mut progress = self.progress.lock();
@@ -219,7 +241,9 @@ impl LogSegment {
             if let (Some(relative_offset), Ok(position)) =
                 (self.relative(header.last_offset()), i32::try_from(batch.position))
             {
-                warn_about_index(self.offset_index.append(OffsetPosition { relative_offset, position }));
+                warn_about_index(
+                    self.offset_index.append(OffsetPosition { relative_offset, position }),
+                );
             }
             warn_about_index(self.append_time_index(&progress));
             progress.bytes_since_index_entry = 0;
@@ -230,15 +254,16 @@ impl LogSegment {
     fn append_time_index(&self, progress: &SegmentProgress) -> Result<()> {
         let last = self.time_index.last()?.map_or(NO_TIMESTAMP, |entry| entry.timestamp);
         match self.relative(progress.offset_of_max_timestamp) {
-            Some(relative_offset) if progress.max_timestamp > last => {
-                self.time_index.append(TimestampEntry { timestamp: progress.max_timestamp, relative_offset })
-            }
+            Some(relative_offset) if progress.max_timestamp > last => self
+                .time_index
+                .append(TimestampEntry { timestamp: progress.max_timestamp, relative_offset }),
             _ => Ok(()),
         }
     }
 
-    /// Reads complete batches, starting with the one that contains `start_offset` or the first one after it. Returns at most `max_bytes`,
-    /// but at least one batch if `min_one_message`. Returns no batch that starts at or after `end_offset`, and `None` if there is no batch.
+    /// Reads complete batches, starting with the one that contains `start_offset` or the first one
+    /// after it. Returns at most `max_bytes`, but at least one batch if `min_one_message`. Returns
+    /// no batch that starts at or after `end_offset`, and `None` if there is no batch.
     pub(crate) fn read(
         &self,
         start_offset: i64,
@@ -262,9 +287,11 @@ impl LogSegment {
         let len = wanted.min(to_usize(size - first.position));
         let bytes = read_exact_len(&*self.file, first.position, len).at(&self.path)?;
         let (kept, next_offset) = whole_batches(&bytes, end_offset);
-        // A slice keeps the whole buffer in memory, which may contain much of a large batch after a small one. So copy small results.
+        // A slice keeps the whole buffer in memory, which may contain much of a large batch after a
+        // small one. So copy small results.
         let is_small = kept < len - len / 4;
-        let records = if is_small { Bytes::copy_from_slice(&bytes[..kept]) } else { bytes.slice(..kept) };
+        let records =
+            if is_small { Bytes::copy_from_slice(&bytes[..kept]) } else { bytes.slice(..kept) };
         Ok(Some(SegmentData {
             records,
             first_size,
@@ -287,7 +314,8 @@ impl LogSegment {
         Ok(None)
     }
 
-    /// Size of the data from `offset` to the end. May be too large by the distance of two index entries.
+    /// Size of the data from `offset` to the end. May be too large by the distance of two index
+    /// entries.
     pub(crate) fn bytes_from(&self, offset: i64) -> Result<u64> {
         Ok(self.size().saturating_sub(self.lookup(offset)?))
     }
@@ -311,7 +339,8 @@ impl LogSegment {
         let position = self.lookup(indexed.max(start_offset))?;
         let mut scanner = BatchScanner::new(&*self.file, &self.path, position, self.size());
         while let Some(batch) = scanner.next()? {
-            let reaches_timestamp = has_timestamp(&batch.header) && batch.header.max_timestamp >= timestamp;
+            let reaches_timestamp =
+                has_timestamp(&batch.header) && batch.header.max_timestamp >= timestamp;
             if reaches_timestamp && batch.header.last_offset() >= start_offset {
                 return Ok(Some((scanner, batch)));
             }
@@ -335,7 +364,11 @@ impl LogSegment {
         let (mut low, mut high) = (0, self.offset_index.len());
         while low < high {
             let middle = low + (high - low) / 2;
-            match self.offset_index.get(middle)?.and_then(|entry| u64::try_from(entry.position).ok()) {
+            match self
+                .offset_index
+                .get(middle)?
+                .and_then(|entry| u64::try_from(entry.position).ok())
+            {
                 Some(at) if at <= wanted => {
                     position = at;
                     low = middle + 1;
@@ -394,8 +427,14 @@ fn has_timestamp(header: &BatchHeader) -> bool {
     header.record_count > 0
 }
 
-/// Deletes the files of a segment, the batches last. So a crash cannot leave indexes that a later segment would use.
-pub(crate) fn remove_files(fs: &dyn FileSystem, dir: &Path, base_offset: i64, extra: &str) -> Result<()> {
+/// Deletes the files of a segment, the batches last. So a crash cannot leave indexes that a later
+/// segment would use.
+pub(crate) fn remove_files(
+    fs: &dyn FileSystem,
+    dir: &Path,
+    base_offset: i64,
+    extra: &str,
+) -> Result<()> {
     for suffix in INDEXES.into_iter().chain([LOG_SUFFIX]) {
         let path = segment_file(dir, base_offset, &format!("{suffix}{extra}"));
         if fs.exists(&path) {
@@ -436,7 +475,8 @@ impl SegmentProgress {
     }
 }
 
-/// The size of all complete batches in `bytes` that start before `end_offset`, and the offset after the last one.
+/// The size of all complete batches in `bytes` that start before `end_offset`, and the offset after
+/// the last one.
 fn whole_batches(bytes: &Bytes, end_offset: i64) -> (usize, Option<i64>) {
     let (mut kept, mut next_offset) = (0, None);
     while let Some(rest) = bytes.get(kept..).filter(|rest| rest.len() >= BATCH_HEADER_LEN) {

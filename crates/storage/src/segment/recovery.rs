@@ -12,25 +12,31 @@ use crate::error::{IoContext, Result, StorageError};
 use crate::fs::{File, FileSystem, OpenMode, read_exact_len};
 
 impl LogSegment {
-    /// Checks whether the indexes can belong to this segment. Without `all`, checks only their last entries.
+    /// Checks whether the indexes can belong to this segment. Without `all`, checks only their last
+    /// entries.
     pub(crate) fn sanity_check(&self, all: bool) -> Result<()> {
-        // The end offset of the segment is unknown here. Checking positions and order is sufficient.
+        // The end offset of the segment is unknown here. Checking positions and order is
+        // sufficient.
         let limit = i64::from(i32::MAX) + 1;
         self.offset_index.sanity_check(limit, all)?;
         self.time_index.sanity_check(limit, all)?;
-        let beyond = |position: i32| u64::try_from(position).is_ok_and(|position| position >= self.size());
+        let beyond =
+            |position: i32| u64::try_from(position).is_ok_and(|position| position >= self.size());
         match self.offset_index.last()? {
-            Some(last) if beyond(last.position) => {
-                Err(StorageError::corrupt(&self.path, "the index has a position after the end of the file"))
-            }
+            Some(last) if beyond(last.position) => Err(StorageError::corrupt(
+                &self.path,
+                "the index has a position after the end of the file",
+            )),
             _ => Ok(()),
         }
     }
 
-    /// Reads the state of a segment that was closed properly, from its indexes and its end. Returns the position of the last batch.
+    /// Reads the state of a segment that was closed properly, from its indexes and its end. Returns
+    /// the position of the last batch.
     ///
     /// # Errors
-    /// If the data after the last index entry is not valid. Then [`recover`](Self::recover) the segment.
+    /// If the data after the last index entry is not valid. Then [`recover`](Self::recover) the
+    /// segment.
     pub(crate) fn load(&self) -> Result<u64> {
         let created_ms = self.progress.lock().created_ms;
         let mut progress = SegmentProgress::new(self.base_offset, created_ms);
@@ -40,10 +46,15 @@ impl LogSegment {
                 self.base_offset.saturating_add(i64::from(last.relative_offset));
         }
         let size = self.size();
-        let start = self.offset_index.last()?.and_then(|last| u64::try_from(last.position).ok()).unwrap_or(0);
+        let start = self
+            .offset_index
+            .last()?
+            .and_then(|last| u64::try_from(last.position).ok())
+            .unwrap_or(0);
         if start > 0 {
             let mut first = BatchScanner::new(&*self.file, &self.path, 0, size).with_window(0);
-            progress.first_timestamp = first.next()?.and_then(|batch| first_timestamp_of(&batch.header));
+            progress.first_timestamp =
+                first.next()?.and_then(|batch| first_timestamp_of(&batch.header));
         }
         let mut scanner = BatchScanner::new(&*self.file, &self.path, start, size);
         let mut next_offset = self.base_offset;
@@ -53,8 +64,12 @@ impl LogSegment {
                 progress.first_timestamp = first_timestamp_of(&batch.header);
             }
             last_position = batch.position;
-            if batch.header.base_offset < next_offset || !self.can_hold(batch.header.last_offset()) {
-                return Err(StorageError::corrupt(&self.path, "offsets decrease after the last index entry"));
+            if batch.header.base_offset < next_offset || !self.can_hold(batch.header.last_offset())
+            {
+                return Err(StorageError::corrupt(
+                    &self.path,
+                    "offsets decrease after the last index entry",
+                ));
             }
             if has_timestamp(&batch.header) && batch.header.max_timestamp > progress.max_timestamp {
                 progress.max_timestamp = batch.header.max_timestamp;
@@ -68,7 +83,8 @@ impl LogSegment {
         Ok(last_position)
     }
 
-    /// Like [`load`](Self::load), but fails if an index is missing or empty, because lookups would be slow.
+    /// Like [`load`](Self::load), but fails if an index is missing or empty, because lookups would
+    /// be slow.
     pub(crate) fn load_indexed(&self, index_interval_bytes: u64) -> Result<()> {
         let last_position = self.load()?;
         let lacks_offsets = self.offset_index.len() == 0 && last_position > index_interval_bytes;
@@ -81,8 +97,9 @@ impl LogSegment {
         Ok(())
     }
 
-    /// Recovers the segment without trusting its files (Kafka: `LogSegment.recover`). Keeps complete batches with a correct CRC and
-    /// increasing offsets, and calls `on_batch` for each of them. Returns the number of bytes after the last one. It changes no file, so
+    /// Recovers the segment without trusting its files (Kafka: `LogSegment.recover`). Keeps
+    /// complete batches with a correct CRC and increasing offsets, and calls `on_batch` for each of
+    /// them. Returns the number of bytes after the last one. It changes no file, so
     /// [`finish_recovery`](Self::finish_recovery) must follow.
     pub(crate) fn recover(
         &self,
@@ -118,19 +135,22 @@ impl LogSegment {
         Ok(len - valid)
     }
 
-    /// Removes the `invalid_bytes` that [`recover`](Self::recover) has found, and writes the rebuilt indexes.
+    /// Removes the `invalid_bytes` that [`recover`](Self::recover) has found, and writes the
+    /// rebuilt indexes.
     pub(crate) fn finish_recovery(&self, invalid_bytes: u64) -> Result<()> {
         if invalid_bytes > 0 {
             self.file.truncate(self.size()).at(&self.path)?;
-            // A power cut could otherwise restore the damaged batch, in a segment that the next recovery does not check.
+            // A power cut could otherwise restore the damaged batch, in a segment that the next
+            // recovery does not check.
             self.sync_data()?;
         }
         self.offset_index.write_rebuilt()?;
         self.time_index.write_rebuilt()
     }
 
-    /// Writes all batches again, starting with the one that contains `offset`. After a failed sync, the operating system may keep pages in
-    /// memory that are not on disk, and consider them synced. Only a rewritten page is synced again.
+    /// Writes all batches again, starting with the one that contains `offset`. After a failed sync,
+    /// the operating system may keep pages in memory that are not on disk, and consider them
+    /// synced. Only a rewritten page is synced again.
     pub(crate) fn rewrite(&self, offset: i64) -> Result<()> {
         const CHUNK_BYTES: u64 = 1024 * 1024;
         let size = self.size();
@@ -139,7 +159,10 @@ impl LogSegment {
             let len = to_usize(CHUNK_BYTES.min(size - position));
             let chunk = read_exact_len(&*self.file, position, len).at(&self.path)?;
             if chunk.is_empty() {
-                return Err(StorageError::corrupt(&self.path, "the file was truncated during the recovery"));
+                return Err(StorageError::corrupt(
+                    &self.path,
+                    "the file was truncated during the recovery",
+                ));
             }
             self.file.write_all_at(&mut [IoSlice::new(&chunk)], position).at(&self.path)?;
             position += chunk.len() as u64;
@@ -175,7 +198,8 @@ fn first_timestamp_of(first: &BatchHeader) -> Option<i64> {
 /// Size of one read during a scan: many small batches, or the header of a large one.
 const WINDOW_BYTES: u64 = 64 * 1024;
 
-/// Reads headers, and bodies only on request. Compares each length with the size of the file before it allocates memory.
+/// Reads headers, and bodies only on request. Compares each length with the size of the file before
+/// it allocates memory.
 #[derive(Debug)]
 pub(crate) struct BatchScanner<'a> {
     file: &'a dyn File,
@@ -215,7 +239,8 @@ impl<'a> BatchScanner<'a> {
     /// The next batch's header; `None` at the end.
     ///
     /// # Errors
-    /// [`StorageError::Records`] if there is no complete, valid batch. The position does not change then.
+    /// [`StorageError::Records`] if there is no complete, valid batch. The position does not change
+    /// then.
     pub(crate) fn next(&mut self) -> Result<Option<ScannedBatch>> {
         if self.position >= self.end {
             return Ok(None);
@@ -266,7 +291,8 @@ pub(crate) fn to_usize(bytes: u64) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
-/// Offset after the last complete batch of a file, according to the headers. `base_offset` if there is none.
+/// Offset after the last complete batch of a file, according to the headers. `base_offset` if there
+/// is none.
 ///
 /// # Errors
 /// If the file cannot be read.

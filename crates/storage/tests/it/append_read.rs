@@ -1,7 +1,9 @@
 //! Appends and reads: offsets, rolling, rejected batches, and the data that readers get.
 
 use bytes::{Bytes, BytesMut};
-use milena_protocol::records::{Compression, EndTransactionMarker, RecordBatch, Seal, TimestampType};
+use milena_protocol::records::{
+    Compression, EndTransactionMarker, RecordBatch, Seal, TimestampType,
+};
 use milena_storage::{AppendOrigin, ErrorKind, Log, LogConfig, LogOptions, StorageError};
 
 use crate::support::*;
@@ -16,7 +18,11 @@ fn all_read_sizes_return_all_records() {
         assert_eq!(info.first_offset, expected.len() as i64);
         assert_eq!(info.last_offset - info.first_offset + 1, batch.values.len() as i64);
         expected.extend(
-            batch.values.into_iter().zip(expected.len() as i64..).map(|(value, offset)| (offset, value)),
+            batch
+                .values
+                .into_iter()
+                .zip(expected.len() as i64..)
+                .map(|(value, offset)| (offset, value)),
         );
     }
     assert!(
@@ -52,13 +58,19 @@ fn reads_return_whole_batches_below_the_limit() {
     );
     let none = reader.read(30, 10, i64::MAX, false).unwrap();
     assert_eq!((none.records.len(), none.next_offset), (0, 30), "without a minimum of one batch");
-    assert!(reader.read(70, 100, 70, true).unwrap().records.is_empty(), "the offset is at the limit");
+    assert!(
+        reader.read(70, 100, 70, true).unwrap().records.is_empty(),
+        "the offset is at the limit"
+    );
     assert!(
         reader.read(100, 100, i64::MAX, true).unwrap().records.is_empty(),
         "the offset is at the log end"
     );
     for offset in [-1, 101, i64::MAX] {
-        assert_eq!(reader.read(offset, 100, i64::MAX, true).unwrap_err().kind(), ErrorKind::OffsetOutOfRange);
+        assert_eq!(
+            reader.read(offset, 100, i64::MAX, true).unwrap_err().kind(),
+            ErrorKind::OffsetOutOfRange
+        );
     }
 }
 
@@ -107,21 +119,36 @@ fn log_37_invalid_batches_are_rejected_and_not_written() {
         ),
         (
             "both wrong",
-            tampered(&good.bytes(), |header| (header.record_count, header.last_offset_delta) = (4, 3)),
+            tampered(&good.bytes(), |header| {
+                (header.record_count, header.last_offset_delta) = (4, 3)
+            }),
             ErrorKind::InvalidRecord,
         ),
-        ("no records", tampered(&good.bytes(), |header| header.record_count = 0), ErrorKind::InvalidRecord),
-        ("control", good.sealed(Seal { control: true, ..Seal::default() }), ErrorKind::InvalidRecord),
+        (
+            "no records",
+            tampered(&good.bytes(), |header| header.record_count = 0),
+            ErrorKind::InvalidRecord,
+        ),
+        (
+            "control",
+            good.sealed(Seal { control: true, ..Seal::default() }),
+            ErrorKind::InvalidRecord,
+        ),
         (
             "transaction without producer",
             good.sealed(Seal { transactional: true, ..Seal::default() }),
             ErrorKind::InvalidRecord,
         ),
-        ("producer without sequence", good.clone().produced_by(1, 0, -1).bytes(), ErrorKind::InvalidRecord),
+        (
+            "producer without sequence",
+            good.clone().produced_by(1, 0, -1).bytes(),
+            ErrorKind::InvalidRecord,
+        ),
         (
             "log append time from a producer",
             tampered(&good.bytes(), |header| {
-                header.attributes = header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
+                header.attributes =
+                    header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
             }),
             ErrorKind::InvalidRecord,
         ),
@@ -215,7 +242,8 @@ fn leader_epoch_without_records_is_removed_by_truncation() {
     log.append_as_leader(Batch::of(&["a"]).bytes(), 1, AppendOrigin::Client, NOW).unwrap();
     log.assign_leader_epoch(4);
     // A follower with records of epoch 2 or 3 learns that the leader has none.
-    let end_for = |log: &Log, epoch| log.leader_epochs().end_offset_for(epoch, log.log_end_offset());
+    let end_for =
+        |log: &Log, epoch| log.leader_epochs().end_offset_for(epoch, log.log_end_offset());
     assert_eq!(end_for(&log, 3), Some((1, 1)));
     assert_eq!(end_for(&log, 4), Some((4, 1)));
     log.truncate_to(1, NOW).unwrap();
@@ -229,7 +257,12 @@ fn follower_keeps_offsets_and_epochs_and_rejects_old_batches() {
     let mut leader = open(&disk(), options(small_segments(1000)));
     for epoch in 0..30 {
         leader
-            .append_as_leader(Batch::numbered("a", 3).bytes(), epoch / 10, AppendOrigin::Client, NOW)
+            .append_as_leader(
+                Batch::numbered("a", 3).bytes(),
+                epoch / 10,
+                AppendOrigin::Client,
+                NOW,
+            )
             .unwrap();
     }
     let mut follower = open(&disk(), options(small_segments(700)));
@@ -247,7 +280,10 @@ fn follower_keeps_offsets_and_epochs_and_rejects_old_batches() {
     assert_eq!(follower.leader_epochs().entries(), leader.leader_epochs().entries());
     let again = leader.reader().read(0, 1000, i64::MAX, true).unwrap().records;
     let error = follower.append_as_follower(again, NOW).unwrap_err();
-    assert!(matches!(error, StorageError::UnexpectedAppendOffset { offset: 0, end: 90 }), "{error}");
+    assert!(
+        matches!(error, StorageError::UnexpectedAppendOffset { offset: 0, end: 90 }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -262,10 +298,16 @@ fn log_32_follower_can_start_inside_a_batch() {
     follower.truncate_fully_and_start_at(14, NOW).unwrap();
     let fetched = leader.reader().read(14, 1, i64::MAX, true).unwrap().records;
     let appended = follower.append_as_follower(fetched.clone(), NOW).unwrap().unwrap();
-    assert_eq!((appended.first_offset, appended.last_offset, appended.log_start_offset), (10, 19, 14));
+    assert_eq!(
+        (appended.first_offset, appended.last_offset, appended.log_start_offset),
+        (10, 19, 14)
+    );
     assert_eq!((follower.log_start_offset(), follower.log_end_offset()), (14, 20));
     let error = follower.append_as_follower(fetched, NOW).unwrap_err();
-    assert!(matches!(error, StorageError::UnexpectedAppendOffset { offset: 10, end: 20 }), "{error}");
+    assert!(
+        matches!(error, StorageError::UnexpectedAppendOffset { offset: 10, end: 20 }),
+        "{error}"
+    );
     let rest = leader.reader().read(20, 1, i64::MAX, true).unwrap().records;
     follower.append_as_follower(rest, NOW).unwrap();
     assert_eq!(read_all(&follower, 1000), read_all(&leader, 1000));
@@ -274,7 +316,10 @@ fn log_32_follower_can_start_inside_a_batch() {
     append(&mut other, &Batch::numbered("x", 14)).unwrap();
     let fetched = leader.reader().read(14, 1, i64::MAX, true).unwrap().records;
     let error = other.append_as_follower(fetched, NOW).unwrap_err();
-    assert!(matches!(error, StorageError::UnexpectedAppendOffset { offset: 10, end: 14 }), "{error}");
+    assert!(
+        matches!(error, StorageError::UnexpectedAppendOffset { offset: 10, end: 14 }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -282,10 +327,14 @@ fn offset_for_timestamp_finds_the_first_newer_record() {
     for compression in [Compression::None, Compression::Gzip] {
         let mut log = open(&disk(), options(small_segments(2000)));
         for n in 0..100 {
-            append(&mut log, &Batch::numbered("a", 5).at(NOW + n * 10).compressed(compression)).unwrap();
+            append(&mut log, &Batch::numbered("a", 5).at(NOW + n * 10).compressed(compression))
+                .unwrap();
         }
         let find = |timestamp| {
-            log.reader().offset_for_timestamp(timestamp).unwrap().map(|found| (found.timestamp, found.offset))
+            log.reader()
+                .offset_for_timestamp(timestamp)
+                .unwrap()
+                .map(|found| (found.timestamp, found.offset))
         };
         assert!(log.segment_base_offsets().len() > 3);
         assert_eq!(find(0), Some((NOW, 0)));
@@ -296,7 +345,10 @@ fn offset_for_timestamp_finds_the_first_newer_record() {
         let max = log.reader().offset_of_max_timestamp().unwrap().unwrap();
         assert_eq!((max.timestamp, max.offset, max.leader_epoch), (NOW + 994, 499, 0));
         log.delete_records(254, i64::MAX).unwrap();
-        assert_eq!(log.reader().offset_for_timestamp(0).unwrap().map(|found| found.offset), Some(254));
+        assert_eq!(
+            log.reader().offset_for_timestamp(0).unwrap().map(|found| found.offset),
+            Some(254)
+        );
     }
 }
 
@@ -304,12 +356,14 @@ fn offset_for_timestamp_finds_the_first_newer_record() {
 fn control_batches_end_transactions() {
     let mut log = open(&disk(), options(LogConfig::default()));
     append(&mut log, &Batch::of(&["before"])).unwrap();
-    let transactional =
-        Batch::of(&["in"]).produced_by(5, 0, 0).sealed(Seal { transactional: true, ..Seal::default() });
+    let transactional = Batch::of(&["in"])
+        .produced_by(5, 0, 0)
+        .sealed(Seal { transactional: true, ..Seal::default() });
     // `sealed` keeps the producer's identity over the seal's.
     log.append_as_leader(transactional, 0, AppendOrigin::Client, NOW).unwrap();
     assert_eq!(log.first_unstable_offset(), Some(1));
-    let marker = EndTransactionMarker { commit: true, coordinator_epoch: 3 }.to_batch(NOW, 5, 0, Vec::new());
+    let marker =
+        EndTransactionMarker { commit: true, coordinator_epoch: 3 }.to_batch(NOW, 5, 0, Vec::new());
     log.append_as_leader(marker.into(), 0, AppendOrigin::Coordinator, NOW).unwrap();
     assert_eq!(log.first_unstable_offset(), None);
     assert_eq!(log.producer_state().last_entry(5).map(|entry| entry.coordinator_epoch), Some(3));
@@ -317,7 +371,8 @@ fn control_batches_end_transactions() {
 
 #[test]
 fn reader_sees_later_appends() {
-    let mut log = open(&disk(), LogOptions { config: small_segments(200), ..LogOptions::default() });
+    let mut log =
+        open(&disk(), LogOptions { config: small_segments(200), ..LogOptions::default() });
     let reader = log.reader();
     for n in 0..20 {
         append(&mut log, &Batch::of(&["a value of some length"])).unwrap();

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use milena_protocol::Uuid;
 use milena_protocol::records::{BatchBuilder, Compression, RecordBatches, Seal};
 use milena_storage::checkpoint::MetaProperties;
-use milena_storage::fs::{CrashPlan, FaultyFileSystem, MemoryFileSystem, OpenMode, SharedFileSystem};
+use milena_storage::fs::{
+    CrashPlan, FaultyFileSystem, MemoryFileSystem, OpenMode, SharedFileSystem,
+};
 use milena_storage::{
     AppendOrigin, FsyncPolicy, Log, LogConfig, LogManager, LogManagerOptions, LogOptions, Result,
 };
@@ -93,16 +95,28 @@ fn log_36_compaction_keeps_the_last_record_of_each_key() {
         assert!(clean(&mut log, NOW).unwrap());
         assert!(!clean(&mut log, NOW).unwrap(), "the log is clean already");
 
-        let last: BTreeMap<&str, i64> =
-            before.iter().filter(|(at, ..)| *at < active).map(|(at, key, _)| (&**key, *at)).collect();
-        let expected: Vec<Found> =
-            before.iter().filter(|(at, key, _)| *at >= active || last[&**key] == *at).cloned().collect();
+        let last: BTreeMap<&str, i64> = before
+            .iter()
+            .filter(|(at, ..)| *at < active)
+            .map(|(at, key, _)| (&**key, *at))
+            .collect();
+        let expected: Vec<Found> = before
+            .iter()
+            .filter(|(at, key, _)| *at >= active || last[&**key] == *at)
+            .cloned()
+            .collect();
         let after = found(&log);
         assert_eq!(after, expected, "{codec:?}");
         assert!(log.segment_base_offsets().len() < bases.len() / 3, "small segments are merged");
         assert!(log.size() < size / 2);
-        assert_eq!(log.segment_base_offsets().last(), Some(&active), "the active segment is not compacted");
-        assert!(files(&fs).iter().all(|name| !name.ends_with("cleaned") && !name.ends_with("swap")));
+        assert_eq!(
+            log.segment_base_offsets().last(),
+            Some(&active),
+            "the active segment is not compacted"
+        );
+        assert!(
+            files(&fs).iter().all(|name| !name.ends_with("cleaned") && !name.ends_with("swap"))
+        );
 
         // Reads work from all offsets, including the removed ones, and so do lookups by timestamp.
         for offset in 0..log.log_end_offset() {
@@ -114,7 +128,9 @@ fn log_36_compaction_keeps_the_last_record_of_each_key() {
         }
         for n in 0..60 {
             let at = log.reader().offset_for_timestamp(NOW + n).unwrap().unwrap();
-            assert!(at.timestamp >= NOW + n && after.iter().any(|(offset, ..)| *offset == at.offset));
+            assert!(
+                at.timestamp >= NOW + n && after.iter().any(|(offset, ..)| *offset == at.offset)
+            );
         }
         let reopened = open_compacted(&fs, compacted());
         assert_eq!(found(&reopened), after);
@@ -161,7 +177,8 @@ fn log_36_compaction_starts_only_when_it_is_due() {
 
 #[test]
 fn log_36_tombstones_stay_for_delete_retention_ms() {
-    let mut log = open_compacted(&disk(), changed(compacted(), |config| config.delete_retention_ms = 1_000));
+    let mut log =
+        open_compacted(&disk(), changed(compacted(), |config| config.delete_retention_ms = 1_000));
     let tombstone = put(&mut log, &[("gone", Some("value"))]) + 1;
     put(&mut log, &[("gone", None), ("stays", Some("value"))]);
     let fill = |log: &mut Log| {
@@ -174,7 +191,8 @@ fn log_36_tombstones_stay_for_delete_retention_ms() {
     };
     fill(&mut log);
     assert!(clean(&mut log, NOW + 10_000).unwrap());
-    // The retention time of a tombstone starts with the first compaction that reads it, however old the tombstone is.
+    // The retention time of a tombstone starts with the first compaction that reads it, however old
+    // the tombstone is.
     assert_eq!(holds(&log, "gone"), [(tombstone, "gone".to_owned(), None)]);
     fill(&mut log);
     assert!(clean(&mut log, NOW + 10_999).unwrap());
@@ -189,7 +207,12 @@ fn log_36_tombstones_stay_for_delete_retention_ms() {
 fn log_36_compaction_keeps_the_last_producer_sequences() {
     let fs = disk();
     let mut log = open_compacted(&fs, compacted());
-    let seal = |base_sequence| Seal { producer_id: 7, producer_epoch: 1, base_sequence, ..Seal::default() };
+    let seal = |base_sequence| Seal {
+        producer_id: 7,
+        producer_epoch: 1,
+        base_sequence,
+        ..Seal::default()
+    };
     let batch = |value: &str, sequence| {
         batch_of(&[("k", Some(value)), ("l", Some(value))], Compression::None, NOW, seal(sequence))
     };
@@ -238,7 +261,8 @@ fn log_36_truncation_cancels_a_running_compaction() {
 
 #[test]
 fn log_36_compaction_ends_if_the_high_watermark_is_within_a_batch() {
-    let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
+    let meta =
+        MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
     let (fs, options) = (MemoryFileSystem::shared(), LogManagerOptions::new(meta));
     let logs = LogManager::open(fs, Path::new("data"), options, |_| compacted(), NOW).unwrap();
     let handle = logs.get_or_create(&topic_partition(), None, compacted(), NOW).unwrap();
@@ -258,7 +282,8 @@ fn log_36_compaction_ends_if_the_high_watermark_is_within_a_batch() {
 fn log_36_compaction_progress_survives_a_restart() {
     let fs: SharedFileSystem = MemoryFileSystem::shared();
     let manager = |fs: &SharedFileSystem| {
-        let meta = MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
+        let meta =
+            MetaProperties { cluster_id: "c".to_owned(), node_id: 1, directory_id: Uuid([1; 16]) };
         let options = LogManagerOptions::new(meta);
         LogManager::open(fs.clone(), Path::new("data"), options, |_| compacted(), NOW).unwrap()
     };
@@ -379,15 +404,20 @@ impl Model {
                     let value = (!is_deleted).then(|| format!("value {}", self.next_value));
                     self.in_flight.push((offset, format!("k{key}"), value));
                 }
-                let batch: Vec<KeyValue<'_>> =
-                    self.in_flight.iter().map(|(_, key, value)| (&**key, value.as_deref())).collect();
+                let batch: Vec<KeyValue<'_>> = self
+                    .in_flight
+                    .iter()
+                    .map(|(_, key, value)| (&**key, value.as_deref()))
+                    .collect();
                 let batch = batch_of(&batch, Compression::None, NOW, Seal::default());
                 log.append_as_leader(batch, 0, AppendOrigin::Client, NOW)?;
                 self.records.append(&mut self.in_flight);
             }
             Action::Clean => {
                 // Several small segments become one.
-                log.set_config(changed(compacted_with_retention(), |config| config.segment_bytes = 2_000));
+                log.set_config(changed(compacted_with_retention(), |config| {
+                    config.segment_bytes = 2_000
+                }));
                 clean(log, self.now_ms)?;
                 log.set_config(compacted_with_retention());
             }
@@ -396,7 +426,8 @@ impl Model {
         Ok(())
     }
 
-    /// Checks that a full read gives the same result as without compaction. Continues with the records that were found.
+    /// Checks that a full read gives the same result as without compaction. Continues with the
+    /// records that were found.
     fn check(&mut self, log: &Log) {
         let found = found(log);
         let written: BTreeSet<&Found> = self.records.iter().chain(&self.in_flight).collect();

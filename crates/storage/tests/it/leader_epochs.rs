@@ -4,7 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use milena_storage::fs::{CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem};
+use milena_storage::fs::{
+    CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, SharedFileSystem,
+};
 use milena_storage::{AppendOrigin, FsyncPolicy, Log, LogConfig, LogOptions};
 
 use crate::support::*;
@@ -45,7 +47,8 @@ fn append_of_a_new_epoch_syncs_nothing() {
 fn epochs_of_records_survive_a_power_cut() {
     for fsync in [FsyncPolicy::Os, FsyncPolicy::EveryBatch] {
         let (faulty, fs) = faulty();
-        let options = |recovery_point| LogOptions { fsync, recovery_point, ..LogOptions::default() };
+        let options =
+            |recovery_point| LogOptions { fsync, recovery_point, ..LogOptions::default() };
         let mut log = open(&fs, options(0));
         (0..3).for_each(|epoch| append_in(&mut log, epoch));
         log.flush(i64::MAX).unwrap();
@@ -53,7 +56,11 @@ fn epochs_of_records_survive_a_power_cut() {
         assert_eq!(recovery_point, 3);
         drop(log);
         faulty.restart(CrashPlan::DropUnsynced).unwrap();
-        assert_eq!(epochs(&open(&fs, options(recovery_point))), [(0, 0), (1, 1), (2, 2)], "{fsync:?}");
+        assert_eq!(
+            epochs(&open(&fs, options(recovery_point))),
+            [(0, 0), (1, 1), (2, 2)],
+            "{fsync:?}"
+        );
     }
 }
 
@@ -96,7 +103,8 @@ fn epochs_of_a_lost_file_are_read_from_the_log() {
 
 #[test]
 fn emptied_log_keeps_the_epoch_of_its_last_record() {
-    // Each bit says whether the log is flushed at one point: after its first record, after its last one, and after their deletion.
+    // Each bit says whether the log is flushed at one point: after its first record, after its last
+    // one, and after their deletion.
     for flushes in 0..8 {
         for fsync in [FsyncPolicy::Os, FsyncPolicy::EveryBatch] {
             let (faulty, fs) = faulty();
@@ -120,12 +128,20 @@ fn emptied_log_keeps_the_epoch_of_its_last_record() {
             faulty.restart(CrashPlan::DropUnsynced).unwrap();
             let mut log = open(&fs, options());
             assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 2));
-            assert_eq!(epochs(&log), [(3, 2)], "after the power cut, with {fsync:?} and {flushes:03b}");
+            assert_eq!(
+                epochs(&log),
+                [(3, 2)],
+                "after the power cut, with {fsync:?} and {flushes:03b}"
+            );
             log.close().unwrap();
             drop(log);
 
             let log = open(&fs, LogOptions { clean_shutdown: true, ..options() });
-            assert_eq!(epochs(&log), [(3, 2)], "after the shutdown, with {fsync:?} and {flushes:03b}");
+            assert_eq!(
+                epochs(&log),
+                [(3, 2)],
+                "after the shutdown, with {fsync:?} and {flushes:03b}"
+            );
         }
     }
 }
@@ -158,7 +174,10 @@ fn truncated_epoch_of_an_empty_log_does_not_return_after_a_power_cut() {
         log.truncate_to(2, NOW).unwrap();
         drop(log);
         faulty.restart(CrashPlan::DropUnsynced).unwrap();
-        let log = open(&fs, LogOptions { log_start_offset: 2, recovery_point: 2, ..LogOptions::default() });
+        let log = open(
+            &fs,
+            LogOptions { log_start_offset: 2, recovery_point: 2, ..LogOptions::default() },
+        );
         assert_eq!(log.log_end_offset(), 2);
         assert_ne!(log.leader_epochs().latest_epoch(), Some(5), "with a record: {has_record}");
     }

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use milena_protocol::records::{BatchBuilder, BatchHeader, Compression, Seal};
-use milena_storage::{AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogOptions, ValidatedRecords};
+use milena_storage::{
+    AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogOptions, ValidatedRecords,
+};
 
 use crate::support::*;
 
@@ -34,16 +36,23 @@ fn log_37_batch_at_a_limit_is_accepted() {
                 Batch::numbered("v", 3).at(NOW - 10 - i64::from(excess)).bytes(),
             ),
         ];
-        let kinds = [ErrorKind::MessageTooLarge, ErrorKind::RecordListTooLarge, ErrorKind::InvalidTimestamp];
+        let kinds = [
+            ErrorKind::MessageTooLarge,
+            ErrorKind::RecordListTooLarge,
+            ErrorKind::InvalidTimestamp,
+        ];
         assert_eq!(errors, kinds.map(|kind| (excess == 1).then_some(kind)));
     }
 }
 
 #[test]
 fn producer_id_needs_an_epoch_and_a_sequence() {
-    for (epoch, sequence, is_valid) in [(0, 0, true), (1, 1, true), (-1, 0, false), (0, -1, false)] {
-        let error =
-            error_of(&mut log_with(|_| {}), Batch::of(&["v"]).produced_by(1, epoch, sequence).bytes());
+    for (epoch, sequence, is_valid) in [(0, 0, true), (1, 1, true), (-1, 0, false), (0, -1, false)]
+    {
+        let error = error_of(
+            &mut log_with(|_| {}),
+            Batch::of(&["v"]).produced_by(1, epoch, sequence).bytes(),
+        );
         assert_eq!(error, (!is_valid).then_some(ErrorKind::InvalidRecord), "{epoch}, {sequence}");
     }
     let without_id = Batch::of(&["v"]).sealed(Seal { transactional: true, ..Seal::default() });
@@ -67,7 +76,9 @@ fn batch_that_inflates_to_many_megabytes_is_accepted() {
 fn refused_records_are_listed_unless_the_list_is_too_long() {
     let config = changed(compacted(), |config| config.message_timestamp_before_max_ms = 10);
     let mut batch = BatchBuilder::new(Vec::new());
-    for (timestamp, key) in [(NOW, Some(&b"k"[..])), (NOW - 11, Some(b"k")), (-1, Some(b"k")), (NOW, None)] {
+    for (timestamp, key) in
+        [(NOW, Some(&b"k"[..])), (NOW - 11, Some(b"k")), (-1, Some(b"k")), (NOW, None)]
+    {
         batch.append(timestamp, key, None, &[]);
     }
     let find = |batch: Vec<u8>| ValidatedRecords::find_refused(batch.into(), &config, NOW);
@@ -89,7 +100,8 @@ fn refused_records_are_listed_unless_the_list_is_too_long() {
 #[test]
 fn append_may_wait_if_it_syncs_or_rolls() {
     let size = i32::try_from(three().len()).unwrap();
-    let every_batch = LogOptions { fsync: FsyncPolicy::EveryBatch, ..options(LogConfig::default()) };
+    let every_batch =
+        LogOptions { fsync: FsyncPolicy::EveryBatch, ..options(LogConfig::default()) };
     for (mut log, may_wait, is_synced) in [
         (log_with(|_| {}), false, false),
         (open(&disk(), every_batch), true, true),
@@ -169,6 +181,7 @@ fn duplicate_has_the_time_of_its_first_append() {
 #[test]
 fn batches_of_one_append_get_consecutive_offsets() {
     let mut log = log_with(|_| {});
-    log.append_as_leader([three(), three()].concat().into(), 0, AppendOrigin::Coordinator, NOW).unwrap();
+    log.append_as_leader([three(), three()].concat().into(), 0, AppendOrigin::Coordinator, NOW)
+        .unwrap();
     assert!(read_all(&log, 1_000).iter().map(|(offset, _)| *offset).eq(0..6));
 }

@@ -21,8 +21,11 @@ use crate::support::*;
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
 fn manager_options(node_id: i32) -> LogManagerOptions {
-    let meta_properties =
-        MetaProperties { cluster_id: "test-cluster".to_owned(), node_id, directory_id: Uuid([9; 16]) };
+    let meta_properties = MetaProperties {
+        cluster_id: "test-cluster".to_owned(),
+        node_id,
+        directory_id: Uuid([9; 16]),
+    };
     LogManagerOptions { fsync: FsyncPolicy::EveryBatch, ..LogManagerOptions::new(meta_properties) }
 }
 
@@ -37,8 +40,9 @@ fn text(fs: &SharedFileSystem, path: impl AsRef<Path>) -> String {
 fn fill(manager: &LogManager, partitions: i32) {
     for partition in 0..partitions {
         let topic_partition = TopicPartition::new("orders.v-1", partition);
-        let handle =
-            manager.get_or_create(&topic_partition, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
+        let handle = manager
+            .get_or_create(&topic_partition, Some(TOPIC_ID), LogConfig::default(), NOW)
+            .unwrap();
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
 }
@@ -52,7 +56,9 @@ fn replication_73_damage_outlasts_a_clean_shutdown() {
     drop(first);
     fs.remove_file(&dir.join("orders.v-1-0/00000000000000000000.log")).unwrap();
     let damaged = LogIntegrity::Damaged { from_offset: 0 };
-    for (expected, is_repaired) in [(damaged, false), (damaged, true), (LogIntegrity::Intact, false)] {
+    for (expected, is_repaired) in
+        [(damaged, false), (damaged, true), (LogIntegrity::Intact, false)]
+    {
         let manager = manager(&fs, dir).unwrap();
         let handle = manager.get(&TopicPartition::new("orders.v-1", 0)).unwrap();
         assert_eq!(handle.log().lock().integrity(), expected);
@@ -74,8 +80,9 @@ fn log_30_files_have_the_names_and_formats_of_kafka() {
     manager.checkpoint_high_watermarks(&high_watermarks).unwrap();
     manager.shutdown().unwrap();
 
-    let names =
-        |dir| fs.list(Path::new(dir)).unwrap().into_iter().map(|entry| entry.name).collect::<Vec<_>>();
+    let names = |dir| {
+        fs.list(Path::new(dir)).unwrap().into_iter().map(|entry| entry.name).collect::<Vec<_>>()
+    };
     assert_eq!(
         names("data"),
         [
@@ -101,7 +108,10 @@ fn log_30_files_have_the_names_and_formats_of_kafka() {
             "partition.metadata",
         ]
     );
-    assert_eq!(text(&fs, "data/recovery-point-offset-checkpoint"), "0\n2\norders.v-1 0 3\norders.v-1 1 3\n");
+    assert_eq!(
+        text(&fs, "data/recovery-point-offset-checkpoint"),
+        "0\n2\norders.v-1 0 3\norders.v-1 1 3\n"
+    );
     assert_eq!(text(&fs, "data/log-start-offset-checkpoint"), "0\n1\norders.v-1 0 2\n");
     assert_eq!(text(&fs, "data/replication-offset-checkpoint"), "0\n1\norders.v-1 1 3\n");
     assert_eq!(text(&fs, "data/orders.v-1-1/leader-epoch-checkpoint"), "0\n1\n0 0\n");
@@ -110,9 +120,13 @@ fn log_30_files_have_the_names_and_formats_of_kafka() {
         format!("version: 0\ntopic_id: {TOPIC_ID}\n")
     );
     let meta = text(&fs, "data/meta.properties");
-    assert!(meta.contains("version=1\ncluster.id=test-cluster\nnode.id=1\ndirectory.id="), "{meta}");
+    assert!(
+        meta.contains("version=1\ncluster.id=test-cluster\nnode.id=1\ndirectory.id="),
+        "{meta}"
+    );
     let time_index =
-        read_file(&*fs, Path::new("data/orders.v-1-0/00000000000000000000.timeindex"), 100).unwrap();
+        read_file(&*fs, Path::new("data/orders.v-1-0/00000000000000000000.timeindex"), 100)
+            .unwrap();
     assert_eq!(&time_index[..], [&(NOW + 2).to_be_bytes()[..], &2i32.to_be_bytes()].concat());
 }
 
@@ -121,11 +135,20 @@ fn clean_restart_restores_all_logs() {
     let fs = MemoryFileSystem::shared();
     let first = manager(&fs, Path::new("data")).unwrap();
     fill(&first, 3);
-    first.get(&TopicPartition::new("orders.v-1", 2)).unwrap().log().lock().delete_records(1, 3).unwrap();
+    first
+        .get(&TopicPartition::new("orders.v-1", 2))
+        .unwrap()
+        .log()
+        .lock()
+        .delete_records(1, 3)
+        .unwrap();
     first.shutdown().unwrap();
     drop(first);
     let second = manager(&fs, Path::new("data")).unwrap();
-    assert!(!fs.exists(Path::new("data/.kafka_cleanshutdown")), "the marker file is removed at startup");
+    assert!(
+        !fs.exists(Path::new("data/.kafka_cleanshutdown")),
+        "the marker file is removed at startup"
+    );
     let logs = second.logs();
     assert_eq!(logs.len(), 3);
     for handle in logs {
@@ -148,12 +171,17 @@ fn logs_are_opened_on_all_recovery_threads() {
             if seen.insert(format!("{:?}", std::thread::current().id())) {
                 all_threads_started.notify_all();
                 let too_few = |seen: &mut BTreeSet<String>| seen.len() < 3;
-                drop(all_threads_started.wait_timeout_while(seen, Duration::from_secs(60), too_few).unwrap());
+                drop(
+                    all_threads_started
+                        .wait_timeout_while(seen, Duration::from_secs(60), too_few)
+                        .unwrap(),
+                );
             }
         }
     });
     let options = LogManagerOptions { recovery_threads: 3, ..manager_options(1) };
-    let manager = LogManager::open(fs, Path::new("data"), options, |_| LogConfig::default(), NOW).unwrap();
+    let manager =
+        LogManager::open(fs, Path::new("data"), options, |_| LogConfig::default(), NOW).unwrap();
     assert_eq!((manager.logs().len(), threads.lock().unwrap().len()), (12, 3));
 }
 
@@ -173,8 +201,8 @@ fn log_31_power_cut_keeps_acknowledged_records_and_topic_ids() {
     }
 }
 
-/// The topic was deleted and recreated. With the old recovery point, recovery would skip new records. With the old log start offset, it
-/// would treat them as deleted.
+/// The topic was deleted and recreated. With the old recovery point, recovery would skip new
+/// records. With the old log start offset, it would treat them as deleted.
 #[test]
 fn field_10_recreated_log_ignores_checkpoints_of_the_old_one() {
     for restarts_in_between in [false, true] {
@@ -191,7 +219,8 @@ fn field_10_recreated_log_ignores_checkpoints_of_the_old_one() {
             drop(manager);
             manager = self::manager(&fs, Path::new("data")).unwrap();
         }
-        let new = manager.get_or_create(&name, Some(Uuid([8; 16])), LogConfig::default(), NOW).unwrap();
+        let new =
+            manager.get_or_create(&name, Some(Uuid([8; 16])), LogConfig::default(), NOW).unwrap();
         append(&mut new.log().lock(), &Batch::numbered("a", 3)).unwrap();
         for file in ["data/log-start-offset-checkpoint", "data/recovery-point-offset-checkpoint"] {
             assert_eq!(text(&fs, file), "0\n0\n", "{file}");
@@ -211,8 +240,13 @@ fn log_directory_belongs_to_one_broker() {
     let error = manager(&fs, Path::new("data")).unwrap_err();
     assert!(error.to_string().contains("in use by another broker"), "{error}");
     drop(held);
-    let other =
-        LogManager::open(fs.clone(), Path::new("data"), manager_options(2), |_| LogConfig::default(), NOW);
+    let other = LogManager::open(
+        fs.clone(),
+        Path::new("data"),
+        manager_options(2),
+        |_| LogConfig::default(),
+        NOW,
+    );
     let error = other.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidState);
     assert!(error.to_string().contains("belongs to node 1"), "{error}");
@@ -224,8 +258,9 @@ fn log_directory_belongs_to_one_broker() {
 fn handle_without_its_manager_keeps_the_directory_locked() {
     let fs = MemoryFileSystem::shared();
     let killed = manager(&fs, Path::new("data")).unwrap();
-    let handle =
-        killed.get_or_create(&TopicPartition::new("orders", 0), None, LogConfig::default(), NOW).unwrap();
+    let handle = killed
+        .get_or_create(&TopicPartition::new("orders", 0), None, LogConfig::default(), NOW)
+        .unwrap();
     drop(killed);
     let error = manager(&fs, Path::new("data")).unwrap_err();
     assert!(error.to_string().contains("in use by another broker"), "{error}");
@@ -252,13 +287,15 @@ fn deleted_log_can_be_created_with_another_topic_id() {
     fill(&manager_, 1);
     let topic_partition = TopicPartition::new("orders.v-1", 0);
     let other_id = Some(Uuid([8; 16]));
-    let error = manager_.get_or_create(&topic_partition, other_id, LogConfig::default(), NOW).unwrap_err();
+    let error =
+        manager_.get_or_create(&topic_partition, other_id, LogConfig::default(), NOW).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidState);
     let old = manager_.get(&topic_partition).unwrap();
     assert!(manager_.delete(&topic_partition).unwrap());
     assert!(!manager_.delete(&topic_partition).unwrap());
     append(&mut old.log().lock(), &Batch::of(&["late"])).unwrap_err();
-    let new = manager_.get_or_create(&topic_partition, other_id, LogConfig::default(), NOW).unwrap();
+    let new =
+        manager_.get_or_create(&topic_partition, other_id, LogConfig::default(), NOW).unwrap();
     assert_eq!(new.log().lock().log_end_offset(), 0);
 }
 
@@ -287,10 +324,17 @@ fn invalid_checkpoint_files_are_ignored() {
     fill(&first, 1);
     first.checkpoint().unwrap();
     drop(first);
-    for name in
-        ["recovery-point-offset-checkpoint", "log-start-offset-checkpoint", "replication-offset-checkpoint"]
-    {
-        milena_storage::fs::write_file_atomically(&*fs, &Path::new("data").join(name), b"0\n7\nx\n").unwrap();
+    for name in [
+        "recovery-point-offset-checkpoint",
+        "log-start-offset-checkpoint",
+        "replication-offset-checkpoint",
+    ] {
+        milena_storage::fs::write_file_atomically(
+            &*fs,
+            &Path::new("data").join(name),
+            b"0\n7\nx\n",
+        )
+        .unwrap();
     }
     let second = manager(&fs, Path::new("data")).unwrap();
     assert_eq!(second.logs()[0].reader().log_end_offset(), 3);
@@ -332,8 +376,10 @@ fn checkpoint_syncs_all_segments_but_the_active_one() {
     let faulty = FaultyFileSystem::new(fs);
     let fs: SharedFileSystem = Arc::new(faulty.clone());
     let os = LogManagerOptions { fsync: FsyncPolicy::Os, ..manager_options(1) };
-    let open_manager =
-        || LogManager::open(fs.clone(), Path::new("data"), os.clone(), |_| small_segments(500), NOW).unwrap();
+    let open_manager = || {
+        LogManager::open(fs.clone(), Path::new("data"), os.clone(), |_| small_segments(500), NOW)
+            .unwrap()
+    };
     let first = open_manager();
     let topic_partition = TopicPartition::new("orders", 0);
     let handle = first.get_or_create(&topic_partition, None, small_segments(500), NOW).unwrap();
@@ -344,7 +390,10 @@ fn checkpoint_syncs_all_segments_but_the_active_one() {
     first.checkpoint().unwrap();
     let active = *handle.log().lock().segment_base_offsets().last().unwrap();
     assert_eq!(handle.log().lock().recovery_point(), active);
-    assert_eq!(text(&fs, "data/recovery-point-offset-checkpoint"), format!("0\n1\norders 0 {active}\n"));
+    assert_eq!(
+        text(&fs, "data/recovery-point-offset-checkpoint"),
+        format!("0\n1\norders 0 {active}\n")
+    );
     drop((first, handle));
 
     faulty.restart(CrashPlan::DropUnsynced).unwrap();
@@ -400,7 +449,8 @@ fn log_35_failed_directory_recovers_without_a_restart() {
         }
     }
     assert!(failed.log().lock().poisoned().is_some());
-    // After another recovery, the old handle of a log without errors is closed too: the new log has its files.
+    // After another recovery, the old handle of a log without errors is closed too: the new log has
+    // its files.
     manager.recover(|_| LogConfig::default(), NOW).unwrap();
     append(&mut old.log().lock(), &Batch::of(&["too late"])).unwrap_err();
 }
@@ -428,8 +478,10 @@ fn recovery_respects_the_limit_of_open_files() {
 #[test]
 fn topic_with_the_longest_name_can_be_deleted() {
     let dir = tempfile::tempdir().unwrap();
-    // As in the broker, the cache closes the files of a directory before a rename. Windows needs that.
-    let manager = manager(&OpenFileCache::new(100).wrap(RealFileSystem::shared()), dir.path()).unwrap();
+    // As in the broker, the cache closes the files of a directory before a rename. Windows needs
+    // that.
+    let manager =
+        manager(&OpenFileCache::new(100).wrap(RealFileSystem::shared()), dir.path()).unwrap();
     let name = TopicPartition::new("x".repeat(249), 12_345);
     for id in [TOPIC_ID, Uuid([8; 16])] {
         manager.get_or_create(&name, Some(id), LogConfig::default(), NOW).unwrap();
@@ -460,9 +512,13 @@ fn shutdown_does_not_sync_empty_logs() {
     first.shutdown().unwrap();
     drop(first);
     let synced = std::mem::take(&mut *syncs.lock().unwrap());
-    let below = |name: &str| synced.iter().filter(|path| path.to_string_lossy().contains(name)).count();
+    let below =
+        |name: &str| synced.iter().filter(|path| path.to_string_lossy().contains(name)).count();
     assert_eq!(below("empty-"), 0, "{synced:?}");
-    assert!(below("orders.v-1-0") > 0 && synced.iter().any(|path| path.ends_with("data")), "{synced:?}");
+    assert!(
+        below("orders.v-1-0") > 0 && synced.iter().any(|path| path.ends_with("data")),
+        "{synced:?}"
+    );
 
     // All logs survive a power cut after the shutdown.
     faulty.restart(CrashPlan::DropUnsynced).unwrap();
@@ -482,12 +538,14 @@ fn logs_created_or_deleted_together_need_one_sync() {
     let syncs = Arc::new(Mutex::new(0));
     let seen = Arc::clone(&syncs);
     faulty.on_operation(move |operation, _| {
-        *seen.lock().unwrap() += i32::from(matches!(operation, FsOperation::Sync | FsOperation::SyncDir));
+        *seen.lock().unwrap() +=
+            i32::from(matches!(operation, FsOperation::Sync | FsOperation::SyncDir));
     });
     let syncs_since = || std::mem::take(&mut *syncs.lock().unwrap());
     let name = |partition| TopicPartition::new("orders", partition);
-    let new =
-        |partition| (name(partition), NewLog { topic_id: Some(TOPIC_ID), config: LogConfig::default() });
+    let new = |partition| {
+        (name(partition), NewLog { topic_id: Some(TOPIC_ID), config: LogConfig::default() })
+    };
     assert!(logs.get_or_create_all((0..100).map(new).collect(), NOW).values().all(Result::is_ok));
     assert!(syncs_since() <= 2, "one for the journal, one for its directory entry");
     assert!(logs.get_or_create_all((50..200).map(new).collect(), NOW).values().all(Result::is_ok));
@@ -497,7 +555,8 @@ fn logs_created_or_deleted_together_need_one_sync() {
     assert_eq!(logs.logs().len(), 100);
 }
 
-/// A power cut emptied `partition.metadata`. The log still belongs to its topic, and not to a new topic with the same name.
+/// A power cut emptied `partition.metadata`. The log still belongs to its topic, and not to a new
+/// topic with the same name.
 #[test]
 fn new_log_knows_its_topic_after_a_power_cut() {
     let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
@@ -518,7 +577,8 @@ fn power_cut_gives_a_new_log_no_records_of_a_deleted_one() {
         let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
         let fs: SharedFileSystem = Arc::new(faulty.clone());
         let options = LogManagerOptions { fsync: FsyncPolicy::Os, ..manager_options(1) };
-        let first = LogManager::open(fs.clone(), Path::new("data"), options, |_| LogConfig::default(), NOW);
+        let first =
+            LogManager::open(fs.clone(), Path::new("data"), options, |_| LogConfig::default(), NOW);
         let (first, name) = (first.unwrap(), TopicPartition::new("orders.v-1", 0));
         for _ in 0..10 {
             fill(&first, 1);
@@ -541,7 +601,10 @@ fn retention_waits_for_the_disk_with_the_log_unlocked() {
     let logs = manager(&fs, Path::new("data")).unwrap();
     fill(&logs, 1);
     let handle = logs.logs().remove(0);
-    handle.log().lock().set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
+    handle
+        .log()
+        .lock()
+        .set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
@@ -579,7 +642,8 @@ fn compaction_waits_for_the_disk_with_the_log_unlocked() {
     assert!(*operations.lock().unwrap() > 10);
 }
 
-/// A roll removes snapshots without a segment. Retention may have removed the same file just before.
+/// A roll removes snapshots without a segment. Retention may have removed the same file just
+/// before.
 #[test]
 fn roll_during_retention_does_not_fail_appends() {
     let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());
@@ -587,7 +651,10 @@ fn roll_during_retention_does_not_fail_appends() {
     let logs = manager(&fs, Path::new("data")).unwrap();
     fill(&logs, 1);
     let handle = logs.logs().remove(0);
-    handle.log().lock().set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
+    handle
+        .log()
+        .lock()
+        .set_config(changed(small_segments(500), |config| config.retention_bytes = 1));
     for _ in 0..30 {
         append(&mut handle.log().lock(), &Batch::numbered("a", 3)).unwrap();
     }
@@ -620,12 +687,18 @@ fn unsynced_logs(volume_sync_logs: usize) -> (FaultyFileSystem, LogManager) {
         volume_sync_logs,
         ..manager_options(1)
     };
-    let manager =
-        LogManager::open(Arc::new(disk.clone()), Path::new("data"), options, |_| LogConfig::default(), NOW)
-            .unwrap();
+    let manager = LogManager::open(
+        Arc::new(disk.clone()),
+        Path::new("data"),
+        options,
+        |_| LogConfig::default(),
+        NOW,
+    )
+    .unwrap();
     for partition in 0..3 {
         let name = TopicPartition::new("t", partition);
-        let handle = manager.get_or_create(&name, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
+        let handle =
+            manager.get_or_create(&name, Some(TOPIC_ID), LogConfig::default(), NOW).unwrap();
         append(&mut handle.log().lock(), &batch_of(partition)).unwrap();
     }
     (disk, manager)
@@ -639,7 +712,8 @@ fn log_34_many_logs_are_closed_with_two_syncs() {
         let syncs = Arc::new(Mutex::new(0));
         let seen = Arc::clone(&syncs);
         disk.on_operation(move |operation, _| {
-            *seen.lock().unwrap() += i32::from(matches!(operation, FsOperation::Sync | FsOperation::SyncDir));
+            *seen.lock().unwrap() +=
+                i32::from(matches!(operation, FsOperation::Sync | FsOperation::SyncDir));
         });
         manager.shutdown().unwrap();
         assert_eq!(*syncs.lock().unwrap(), expected);
@@ -649,7 +723,8 @@ fn log_34_many_logs_are_closed_with_two_syncs() {
 #[test]
 fn log_34_marker_of_a_shutdown_comes_after_all_data() {
     let plans = || (0..4).map(CrashPlan::Torn).chain([CrashPlan::DropUnsynced]);
-    for (volume_sync_logs, plan) in [3, 4].into_iter().flat_map(|logs| plans().map(move |plan| (logs, plan)))
+    for (volume_sync_logs, plan) in
+        [3, 4].into_iter().flat_map(|logs| plans().map(move |plan| (logs, plan)))
     {
         for operations in 0.. {
             let (disk, first) = unsynced_logs(volume_sync_logs);
@@ -663,12 +738,19 @@ fn log_34_marker_of_a_shutdown_comes_after_all_data() {
             assert!(is_clean || !is_done, "{plan:?}");
             assert!(!is_clean || next.logs().len() == 3, "{plan:?} after {operations}");
             for handle in next.logs().into_iter().filter(|_| is_clean) {
-                let (mut log, partition) = (handle.log().lock(), handle.topic_partition().partition);
-                assert_eq!((read_all(&log, 1 << 20).len(), log.integrity()), (3, LogIntegrity::Intact));
+                let (mut log, partition) =
+                    (handle.log().lock(), handle.topic_partition().partition);
+                assert_eq!(
+                    (read_all(&log, 1 << 20).len(), log.integrity()),
+                    (3, LogIntegrity::Intact)
+                );
                 assert!(text(&fs, log.dir().join("leader-epoch-checkpoint")).starts_with("0\n1\n"));
                 let has_snapshot = fs.exists(&log.dir().join("00000000000000000003.snapshot"));
                 assert_eq!(has_snapshot, partition == 0 || volume_sync_logs == 4);
-                assert!(append(&mut log, &batch_of(partition)).unwrap().duplicate, "the producer is known");
+                assert!(
+                    append(&mut log, &batch_of(partition)).unwrap().duplicate,
+                    "the producer is known"
+                );
             }
             if is_done {
                 break;
@@ -682,7 +764,9 @@ fn log_34_failed_sync_of_the_volume_writes_no_marker() {
     let (disk, manager) = unsynced_logs(3);
     // Only the syncs for the logs fail, and those of the checkpoints and the marker would work.
     let switch = disk.clone();
-    disk.on_operation(move |_, path| switch.fail_syncs(path.ends_with(".lock") || path.iter().count() > 2));
+    disk.on_operation(move |_, path| {
+        switch.fail_syncs(path.ends_with(".lock") || path.iter().count() > 2)
+    });
     assert!(manager.shutdown().is_err());
     assert!(!milena_storage::fs::FileSystem::exists(&disk, Path::new("data/.kafka_cleanshutdown")));
 }

@@ -1,4 +1,5 @@
-//! Random appends, truncations and retention with power cuts at any operation, compared with a model.
+//! Random appends, truncations and retention with power cuts at any operation, compared with a
+//! model.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -64,7 +65,8 @@ impl Model {
             }
             Action::Truncate { records } => {
                 let to = (self.end() - records).max(self.start);
-                // Truncation removes the whole batch that contains the offset. The largest batch has four records.
+                // Truncation removes the whole batch that contains the offset. The largest batch
+                // has four records.
                 self.lowest_end = Some((to - 4).max(self.start));
                 log.truncate_to(to, NOW)?;
                 self.lowest_end = None;
@@ -111,7 +113,8 @@ fn open_log(fs: &SharedFileSystem, config: &LogConfig, recovery_point: i64) -> R
     Log::open(fs.clone(), Path::new("data"), topic_partition(), options, NOW)
 }
 
-/// The power cut keeps nothing that was not synced, so it also shows a missing sync of the directory.
+/// The power cut keeps nothing that was not synced, so it also shows a missing sync of the
+/// directory.
 #[test]
 fn log_31_first_record_of_a_new_segment_survives() {
     let faulty = FaultyFileSystem::new(MemoryFileSystem::shared());

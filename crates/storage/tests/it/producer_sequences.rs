@@ -60,7 +60,8 @@ fn replication_29_sequence_gap_is_rejected() {
 #[test]
 fn replication_29_new_producer_epoch_starts_at_sequence_zero() {
     let mut log = log_with_batches(&disk(), 1);
-    let with_epoch = |epoch, sequence| Batch::numbered("a", 3).produced_by(PRODUCER, epoch, sequence);
+    let with_epoch =
+        |epoch, sequence| Batch::numbered("a", 3).produced_by(PRODUCER, epoch, sequence);
     assert_eq!(append_error(&mut log, &with_epoch(2, 3)), ErrorKind::OutOfOrderSequence);
     append(&mut log, &with_epoch(2, 0)).unwrap();
     assert_eq!(append_error(&mut log, &with_epoch(1, 0)), ErrorKind::InvalidProducerEpoch);
@@ -234,7 +235,10 @@ fn replication_29_restart_finds_batches_in_several_segments() {
         assert!(log.segment_base_offsets().len() > 2, "the last five are in several segments");
         let mut log = reopened(&fs, log, clean);
         for n in 3..8 {
-            assert!(append(&mut log, &batch(n * 3)).unwrap().duplicate, "batch {n}, clean: {clean}");
+            assert!(
+                append(&mut log, &batch(n * 3)).unwrap().duplicate,
+                "batch {n}, clean: {clean}"
+            );
         }
         append(&mut log, &batch(24)).unwrap();
     }

@@ -23,7 +23,8 @@ fn batch_of(codec: Compression, count: i32, body: &[u8]) -> Bytes {
 
 /// The encoding of a record without a key.
 fn record(offset_delta: u8) -> [u8; 8] {
-    // Length 7, no attributes, timestamp delta 0, the offset delta, no key, one byte of value, no headers; as zigzag varints.
+    // Length 7, no attributes, timestamp delta 0, the offset delta, no key, one byte of value, no
+    // headers; as zigzag varints.
     [14, 0, 0, offset_delta << 1, 1, 2, b'v', 0]
 }
 
@@ -133,7 +134,8 @@ fn timestamps_of_compressed_records_must_be_in_range() {
     assert_eq!(append(NOW + 1999).unwrap_err().kind(), ErrorKind::InvalidTimestamp);
 }
 
-/// Older leaders did not check compressed batches. Their followers must still accept the stored batches.
+/// Older leaders did not check compressed batches. Their followers must still accept the stored
+/// batches.
 #[test]
 fn follower_accepts_invalid_compressed_records() {
     let mut follower = open(&disk(), options(LogConfig::default()));
@@ -152,14 +154,20 @@ fn large_appends_are_reported_as_slow() {
     assert!(!log.leader_append_may_wait(&many.bytes(), NOW));
     assert!(log.leader_append_may_wait(&many.compressed(Compression::Snappy).bytes(), NOW));
     assert!(log.leader_append_may_wait(&Batch::of(&["v".repeat(1 << 20).as_str()]).bytes(), NOW));
-    assert!(!log.leader_append_may_wait(&[0; BATCH_HEADER_LEN], NOW), "an invalid batch is rejected at once");
+    assert!(
+        !log.leader_append_may_wait(&[0; BATCH_HEADER_LEN], NOW),
+        "an invalid batch is rejected at once"
+    );
 }
 
 #[test]
 fn small_batch_that_inflates_far_is_not_validated_at_once() {
     for (bytes, is_quick) in [(100, true), (100_000, false)] {
         let batch = Batch::of(&["v".repeat(bytes).as_str()]).compressed(Compression::Lz4).bytes();
-        assert_eq!(ValidatedRecords::at_once(batch.clone(), AppendOrigin::Client).is_some(), is_quick);
+        assert_eq!(
+            ValidatedRecords::at_once(batch.clone(), AppendOrigin::Client).is_some(),
+            is_quick
+        );
         assert!(ValidatedRecords::new(batch, AppendOrigin::Client).is_ok());
     }
 }

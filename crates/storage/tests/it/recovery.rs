@@ -1,4 +1,5 @@
-//! The log after a kill -9, a power cut, a full disk, a failed sync, and with invalid data in any file.
+//! The log after a kill -9, a power cut, a full disk, a failed sync, and with invalid data in any
+//! file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,7 +8,8 @@ use std::time::Duration;
 
 use milena_protocol::records::{Compression, RecordBatches, Seal};
 use milena_storage::fs::{
-    CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, OpenMode, SharedFileSystem, read_file,
+    CrashPlan, FaultyFileSystem, FsOperation, MemoryFileSystem, OpenMode, SharedFileSystem,
+    read_file,
 };
 use milena_storage::{
     AppendOrigin, ErrorKind, FsyncPolicy, Log, LogConfig, LogIntegrity, LogOptions, StorageError,
@@ -57,7 +59,8 @@ fn log_31_recovery_removes_an_incomplete_last_batch() {
     }
 }
 
-/// The second recovery does not check the first segment, because it ends at the recovery point of the old checkpoint.
+/// The second recovery does not check the first segment, because it ends at the recovery point of
+/// the old checkpoint.
 #[test]
 fn log_31_repaired_batch_survives_a_power_cut() {
     let (faulty, fs) = faulty();
@@ -79,7 +82,8 @@ fn log_31_repaired_batch_survives_a_power_cut() {
     assert_eq!(read_all(&open(&fs, checkpointed), 100), [(0, "v".to_owned())]);
 }
 
-/// The CRC does not cover the base offset. With a higher one, the log would look more complete than those of the other replicas.
+/// The CRC does not cover the base offset. With a higher one, the log would look more complete than
+/// those of the other replicas.
 #[test]
 fn elections_74_log_with_a_changed_base_offset_is_damaged() {
     for (number, from_offset) in [(0, 0), (1, 3), (2, 6)] {
@@ -102,7 +106,8 @@ fn elections_74_log_with_a_changed_base_offset_is_damaged() {
 
 #[test]
 fn elections_73_log_without_its_first_segment_is_damaged() {
-    for (config, deleted) in [(small_segments(200), 0), (small_segments(200), 2), (compacted(), 0)] {
+    for (config, deleted) in [(small_segments(200), 0), (small_segments(200), 2), (compacted(), 0)]
+    {
         let fs = disk();
         let mut log = open(&fs, options(config.clone()));
         fill(&mut log, 12);
@@ -127,7 +132,9 @@ fn elections_73_log_without_its_first_segment_is_damaged() {
 /// Recovery leaves only a gap in the offsets, which compaction could have made too.
 #[test]
 fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
-    for (is_deleted, operations) in (0..30).flat_map(|operations| [(true, operations), (false, operations)]) {
+    for (is_deleted, operations) in
+        (0..30).flat_map(|operations| [(true, operations), (false, operations)])
+    {
         let fs = disk();
         let mut log = open(&fs, options(small_segments(200)));
         fill(&mut log, 6);
@@ -142,27 +149,35 @@ fn elections_73_compacted_log_stays_damaged_through_crashes_until_its_repair() {
         }
         let mut options = options(compacted());
         options.recovery_point = recovery_point;
-        // The first recovery is killed after this number of changes, all of which have reached the disk.
+        // The first recovery is killed after this number of changes, all of which have reached the
+        // disk.
         let faulty = FaultyFileSystem::new(Arc::clone(&fs));
         faulty.cut_power_after(operations);
-        let first = Log::open(Arc::new(faulty), Path::new("data"), topic_partition(), options.clone(), NOW);
+        let first =
+            Log::open(Arc::new(faulty), Path::new("data"), topic_partition(), options.clone(), NOW);
         assert!(first.is_ok() || operations < 29, "the loop must cover the whole recovery");
         drop(first);
         for _ in 0..3 {
-            assert_eq!(open(&fs, options.clone()).integrity(), LogIntegrity::Damaged { from_offset });
+            assert_eq!(
+                open(&fs, options.clone()).integrity(),
+                LogIntegrity::Damaged { from_offset }
+            );
         }
         open(&fs, options.clone()).clear_damage().unwrap();
         assert_eq!(open(&fs, options).integrity(), LogIntegrity::Unverified);
     }
 }
 
-/// Tries every combination of intact, emptied, cut and deleted segments, and then truncates at the start of the last two. `read_all` fails
-/// unless the batches lead to the log end offset, as they must for a follower.
+/// Tries every combination of intact, emptied, cut and deleted segments, and then truncates at the
+/// start of the last two. `read_all` fails unless the batches lead to the log end offset, as they
+/// must for a follower.
 #[test]
 fn log_38_log_never_ends_in_a_gap() {
     const DAMAGES: [Option<u64>; 3] = [Some(0), Some(55), None];
     for (config, start) in [(small_segments(200), 0), (small_segments(200), 4), (compacted(), 0)] {
-        for (combination, clean_shutdown) in (0..64).flat_map(|number| [(number, false), (number, true)]) {
+        for (combination, clean_shutdown) in
+            (0..64).flat_map(|number| [(number, false), (number, true)])
+        {
             let fs = disk();
             let mut log = open(&fs, options(config.clone()));
             fill(&mut log, 3);
@@ -216,7 +231,9 @@ fn elections_73_power_cut_during_a_deletion_is_no_damage() {
         |log| log.delete_old_segments(i64::MAX, i64::MAX).map(drop),
         |log| log.truncate_fully_and_start_at(100, NOW),
     ];
-    for (delete, seed) in deletions.into_iter().flat_map(|delete| (0..3).map(move |seed| (delete, seed))) {
+    for (delete, seed) in
+        deletions.into_iter().flat_map(|delete| (0..3).map(move |seed| (delete, seed)))
+    {
         for operations in 0.. {
             let (faulty, fs) = faulty();
             let mut log = open(&fs, every_batch(small_segments(200)));
@@ -242,7 +259,8 @@ fn log_31_recovery_truncates_before_a_corrupt_batch() {
     fill(&mut log, 5);
     drop(log);
     let whole = read_file(&*fs, &log_file(0, "log"), 1 << 20).unwrap();
-    let sizes: Vec<_> = RecordBatches::new(whole.clone()).map(|batch| batch.unwrap().bytes().len()).collect();
+    let sizes: Vec<_> =
+        RecordBatches::new(whole.clone()).map(|batch| batch.unwrap().bytes().len()).collect();
     let mut start = 0;
     for (number, size) in sizes.into_iter().enumerate() {
         for at in 0..size {
@@ -253,7 +271,8 @@ fn log_31_recovery_truncates_before_a_corrupt_batch() {
             let log = open(&fs, options(LogConfig::default()));
             let records = read_all(&log, 1000);
             assert!(records.is_sorted_by_key(|record| record.0), "byte {at} of batch {number}");
-            // The CRC does not cover the base offset and the leader epoch: a flipped bit there looks like a gap or another epoch.
+            // The CRC does not cover the base offset and the leader epoch: a flipped bit there
+            // looks like a gap or another epoch.
             if (8..12).contains(&at) || at >= 16 {
                 assert_eq!(records.len(), number * 3, "byte {at} of batch {number}");
             }
@@ -276,7 +295,10 @@ fn log_35_failed_sync_poisons_the_log_until_recovery() {
         let error = append(&mut log, &batch).unwrap_err();
         assert!(matches!(error, StorageError::Poisoned { .. }), "{error}");
     }
-    assert!(log.flush(i64::MAX).is_err() && log.close().is_err(), "a poisoned log has no clean shutdown");
+    assert!(
+        log.flush(i64::MAX).is_err() && log.close().is_err(),
+        "a poisoned log has no clean shutdown"
+    );
     assert_eq!(read_all(&log, 100).len(), 6, "reads still work, without the failed batch");
     drop(log);
 
@@ -297,10 +319,15 @@ fn log_31_recovery_keeps_a_truncation_with_a_failed_sync() {
     assert_eq!(log.truncate_to(3, NOW).unwrap_err().kind(), ErrorKind::Storage);
     faulty.fail_syncs(false);
     drop(log);
-    let at_recovery_point = || LogOptions { recovery_point: 6, ..every_batch(LogConfig::default()) };
+    let at_recovery_point =
+        || LogOptions { recovery_point: 6, ..every_batch(LogConfig::default()) };
     assert_eq!(open(&fs, at_recovery_point()).log_end_offset(), 3);
     faulty.restart(CrashPlan::DropUnsynced).unwrap();
-    assert_eq!(open(&fs, at_recovery_point()).log_end_offset(), 3, "readers have seen this log end");
+    assert_eq!(
+        open(&fs, at_recovery_point()).log_end_offset(),
+        3,
+        "readers have seen this log end"
+    );
 }
 
 #[test]
@@ -311,7 +338,8 @@ fn log_31_power_cut_restores_no_truncated_records() {
     log.flush(i64::MAX).unwrap();
     // The truncation is synced, the append is not.
     log.truncate_to(3, NOW).unwrap();
-    log.append_as_leader(Batch::of(&["with a newer epoch"]).bytes(), 1, AppendOrigin::Client, NOW).unwrap();
+    log.append_as_leader(Batch::of(&["with a newer epoch"]).bytes(), 1, AppendOrigin::Client, NOW)
+        .unwrap();
     assert_eq!(log.leader_epochs().latest_epoch(), Some(1));
     drop(log);
     faulty.restart(CrashPlan::DropUnsynced).unwrap();
@@ -437,11 +465,17 @@ fn log_31_damaged_old_segment_does_not_remove_later_ones() {
     write("index", OpenMode::CreateEmpty, 0);
     let recovery_point = log.log_end_offset();
     for clean_shutdown in [true, false] {
-        let log = open(&fs, LogOptions { clean_shutdown, recovery_point, ..options(small_segments(2000)) });
+        let log = open(
+            &fs,
+            LogOptions { clean_shutdown, recovery_point, ..options(small_segments(2000)) },
+        );
         assert_eq!(log.segment_base_offsets(), bases);
         let offsets: Vec<_> = read_all(&log, 1000).iter().map(|record| record.0).collect();
         let missing: Vec<_> = (0..180).filter(|offset| !offsets.contains(offset)).collect();
-        assert!(!missing.is_empty() && missing.iter().all(|offset| (bases[1]..bases[2]).contains(offset)));
+        assert!(
+            !missing.is_empty()
+                && missing.iter().all(|offset| (bases[1]..bases[2]).contains(offset))
+        );
     }
 }
 
@@ -449,8 +483,9 @@ fn log_31_damaged_old_segment_does_not_remove_later_ones() {
 fn start_after_a_clean_shutdown_does_not_read_all_records() {
     let (faulty, fs) = faulty();
     let mut log = open(&fs, options(LogConfig::default()));
-    let produce =
-        |log: &mut Log, n: i32| append(log, &Batch::numbered("a", 1_000).produced_by(1, 0, n * 1_000));
+    let produce = |log: &mut Log, n: i32| {
+        append(log, &Batch::numbered("a", 1_000).produced_by(1, 0, n * 1_000))
+    };
     let appended: Vec<_> = (0..200).map(|n| produce(&mut log, n).unwrap()).collect();
     assert!(log.size() > 4_000_000);
     log.close().unwrap();
@@ -458,7 +493,9 @@ fn start_after_a_clean_shutdown_does_not_read_all_records() {
     let reads = Arc::new(AtomicU32::new(0));
     let count = Arc::clone(&reads);
     faulty.on_operation(move |operation, path| {
-        if operation == FsOperation::Read && path.extension().is_some_and(|extension| extension == "log") {
+        if operation == FsOperation::Read
+            && path.extension().is_some_and(|extension| extension == "log")
+        {
             count.fetch_add(1, Ordering::Relaxed);
         }
     });
@@ -489,11 +526,15 @@ fn log_31_missing_index_is_rebuilt_after_a_clean_shutdown() {
     for suffix in ["index", "timeindex"] {
         let (fs, _) = build();
         bases.iter().for_each(|base| fs.remove_file(&log_file(*base, suffix)).unwrap());
-        let mut log = open(&fs, LogOptions { clean_shutdown: true, ..options(small_segments(2000)) });
+        let mut log =
+            open(&fs, LogOptions { clean_shutdown: true, ..options(small_segments(2000)) });
         log.close().unwrap();
         for base in &bases {
             let path = log_file(*base, suffix);
-            assert_eq!(read_file(&*fs, &path, 1 << 20).unwrap(), read_file(&*good, &path, 1 << 20).unwrap());
+            assert_eq!(
+                read_file(&*fs, &path, 1 << 20).unwrap(),
+                read_file(&*good, &path, 1 << 20).unwrap()
+            );
         }
     }
 }
@@ -541,7 +582,10 @@ fn log_31_invalid_indexes_are_rebuilt() {
         log.close().unwrap();
         for base in &bases {
             let path = log_file(*base, suffix);
-            assert_eq!(read_file(&*fs, &path, 1 << 20).unwrap(), read_file(&*good, &path, 1 << 20).unwrap());
+            assert_eq!(
+                read_file(&*fs, &path, 1 << 20).unwrap(),
+                read_file(&*good, &path, 1 << 20).unwrap()
+            );
         }
     }
 }
@@ -549,9 +593,14 @@ fn log_31_invalid_indexes_are_rebuilt() {
 #[test]
 fn invalid_data_in_any_file_does_not_stop_the_log() {
     let names = ["log", "index", "timeindex", "snapshot"].map(|suffix| log_file(0, suffix));
-    let others =
-        ["leader-epoch-checkpoint", "00000000000000000000.log.tmp", "x.log", "-1.index", "17.snapshot"]
-            .map(|name| Path::new("data/orders-0").join(name));
+    let others = [
+        "leader-epoch-checkpoint",
+        "00000000000000000000.log.tmp",
+        "x.log",
+        "-1.index",
+        "17.snapshot",
+    ]
+    .map(|name| Path::new("data/orders-0").join(name));
     // Batch lengths: 2 GB, negative, less than a header. Then text and zeros.
     let garbage: [Vec<u8>; 6] = [
         [&[0; 8][..], &i32::MAX.to_be_bytes(), &[0, 0, 0, 0, 2], &[1; 100]].concat(),
@@ -570,9 +619,13 @@ fn invalid_data_in_any_file_does_not_stop_the_log() {
                 log.close().unwrap();
                 let file = fs.open(path, OpenMode::CreateEmpty).unwrap();
                 file.write_all_at(&mut [std::io::IoSlice::new(content)], 0).unwrap();
-                let mut log = open(&fs, LogOptions { clean_shutdown, ..options(LogConfig::default()) });
+                let mut log =
+                    open(&fs, LogOptions { clean_shutdown, ..options(LogConfig::default()) });
                 let before = read_all(&log, 1000).len();
-                assert!(before == 15 || path.ends_with("00000000000000000000.log"), "{path:?} {number}");
+                assert!(
+                    before == 15 || path.ends_with("00000000000000000000.log"),
+                    "{path:?} {number}"
+                );
                 fill(&mut log, 1);
                 assert_eq!(read_all(&log, 1000).len(), before + 3, "{path:?} {number}");
             }
@@ -619,7 +672,8 @@ fn log_start_offset_after_the_log_end_gives_an_empty_log() {
 /// Appends until the power cut. Returns the acknowledged values in order.
 fn write_until_power_cut(fs: &SharedFileSystem, options: LogOptions, first: usize) -> Vec<String> {
     let mut acknowledged = Vec::new();
-    let Ok(mut log) = Log::open(fs.clone(), Path::new("data"), topic_partition(), options, NOW) else {
+    let Ok(mut log) = Log::open(fs.clone(), Path::new("data"), topic_partition(), options, NOW)
+    else {
         return acknowledged;
     };
     for n in first..first + 40 {
@@ -635,8 +689,9 @@ fn write_until_power_cut(fs: &SharedFileSystem, options: LogOptions, first: usiz
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Several power cuts, each at any operation and with any kind of incomplete last write. All acknowledged records are there once and in
-    /// order. After them, there can only be a prefix of the records that were being written.
+    /// Several power cuts, each at any operation and with any kind of incomplete last write. All
+    /// acknowledged records are there once and in order. After them, there can only be a prefix of
+    /// the records that were being written.
     #[test]
     fn log_31_power_cuts_lose_no_acknowledged_records(
         cuts in prop::collection::vec((0u64..260, any::<u64>()), 1..4),
@@ -660,7 +715,8 @@ config.segment_bytes = segment_bytes;
         }
     }
 
-    /// Without syncs, any number of records can be lost, but only at the end: the log has no gaps and no damage.
+    /// Without syncs, any number of records can be lost, but only at the end: the log has no gaps
+    /// and no damage.
     #[test]
     fn log_31_other_policies_keep_a_prefix(operations in 0u64..200, seed: u64, segment_bytes in 200i32..1500) {
         let (faulty, fs) = faulty();

@@ -12,8 +12,13 @@ fn ten_segments(fs: &milena_storage::fs::SharedFileSystem, config: LogConfig) ->
     for n in 0..10 {
         for _ in 0..2 {
             let batch = Batch { timestamp: NOW + n * 1000, ..Batch::of(&["a", "b", "c"]) };
-            log.append_as_leader(batch.bytes(), (n / 4) as i32, milena_storage::AppendOrigin::Client, NOW)
-                .unwrap();
+            log.append_as_leader(
+                batch.bytes(),
+                (n / 4) as i32,
+                milena_storage::AppendOrigin::Client,
+                NOW,
+            )
+            .unwrap();
         }
     }
     assert_eq!(log.segment_base_offsets(), (0..10).map(|n| n * 6).collect::<Vec<_>>());
@@ -27,7 +32,8 @@ fn files(fs: &milena_storage::fs::SharedFileSystem) -> Vec<String> {
 #[test]
 fn log_32_segments_older_than_retention_ms_are_deleted() {
     let fs = disk();
-    let mut log = ten_segments(&fs, changed(LogConfig::default(), |config| config.retention_ms = 5000));
+    let mut log =
+        ten_segments(&fs, changed(LogConfig::default(), |config| config.retention_ms = 5000));
     let reader = log.reader();
     let held = reader.read(0, 100, i64::MAX, true).unwrap();
     assert_eq!(
@@ -37,10 +43,17 @@ fn log_32_segments_older_than_retention_ms_are_deleted() {
     );
     assert_eq!(log.delete_old_segments(NOW + 8500, i64::MAX).unwrap(), 4);
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (24, 60));
-    assert_eq!(reader.read(23, 100, i64::MAX, true).unwrap_err().kind(), ErrorKind::OffsetOutOfRange);
+    assert_eq!(
+        reader.read(23, 100, i64::MAX, true).unwrap_err().kind(),
+        ErrorKind::OffsetOutOfRange
+    );
     assert_eq!(reader.read(24, 100, i64::MAX, true).unwrap().first_offset, 24);
     assert_eq!(decode(&held.records)[0].0, 0, "data that was already read stays valid");
-    assert!(files(&fs).iter().all(|name| !name.starts_with("00000000000000000018")), "{:?}", files(&fs));
+    assert!(
+        files(&fs).iter().all(|name| !name.starts_with("00000000000000000018")),
+        "{:?}",
+        files(&fs)
+    );
     assert_eq!(log.leader_epochs().entries()[0].start_offset, 24);
     assert_eq!(
         log.delete_old_segments(NOW + 60_000, i64::MAX).unwrap(),
@@ -58,7 +71,11 @@ fn log_32_segments_beyond_retention_bytes_are_deleted() {
     let mut config = LogConfig::default();
     config.retention_bytes = segment * 3;
     let mut log = ten_segments(&disk(), config);
-    assert_eq!(log.delete_old_segments(NOW, 12).unwrap(), 2, "segments above the high watermark are kept");
+    assert_eq!(
+        log.delete_old_segments(NOW, 12).unwrap(),
+        2,
+        "segments above the high watermark are kept"
+    );
     assert_eq!(log.delete_old_segments(NOW, i64::MAX).unwrap(), 5);
     assert_eq!((log.size(), log.log_start_offset()), (u64::try_from(segment * 3).unwrap(), 42));
 }
@@ -94,9 +111,16 @@ fn log_32_delete_records_stops_at_the_high_watermark() {
         assert_eq!(log.delete_records(offset, 40).unwrap_err().kind(), ErrorKind::OffsetOutOfRange);
     }
     let reader = log.reader();
-    assert_eq!(reader.read(19, 100, i64::MAX, true).unwrap_err().kind(), ErrorKind::OffsetOutOfRange);
+    assert_eq!(
+        reader.read(19, 100, i64::MAX, true).unwrap_err().kind(),
+        ErrorKind::OffsetOutOfRange
+    );
     let data = reader.read(20, 1, i64::MAX, true).unwrap();
-    assert_eq!((data.first_offset, data.next_offset), (18, 21), "the batch that contains the offset");
+    assert_eq!(
+        (data.first_offset, data.next_offset),
+        (18, 21),
+        "the batch that contains the offset"
+    );
     drop(log);
     let log = open(&fs, LogOptions { log_start_offset: 20, ..options(LogConfig::default()) });
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (20, 60));
@@ -117,14 +141,20 @@ fn truncation_removes_whole_batches() {
         assert_eq!(info.first_offset, end);
         let before = read_all(&log, 50);
         drop(log);
-        assert_eq!(read_all(&open(&fs, options(LogConfig::default())), 50), before, "the log after recovery");
+        assert_eq!(
+            read_all(&open(&fs, options(LogConfig::default())), 50),
+            before,
+            "the log after recovery"
+        );
     }
 }
 
 #[test]
 fn truncation_truncates_the_indexes() {
-    let mut log =
-        open(&disk(), options(changed(LogConfig::default(), |config| config.index_interval_bytes = 0)));
+    let mut log = open(
+        &disk(),
+        options(changed(LogConfig::default(), |config| config.index_interval_bytes = 0)),
+    );
     for n in 0..50 {
         append(&mut log, &Batch::of(&["a"]).at(NOW + n)).unwrap();
     }

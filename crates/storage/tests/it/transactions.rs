@@ -6,8 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milena_protocol::records::{EndTransactionMarker, RecordBatch, RecordBatches, Seal};
-use milena_storage::fs::{CrashPlan, FaultyFileSystem, SharedFileSystem, read_file, write_file_atomically};
-use milena_storage::{AppendOrigin, ErrorKind, Log, LogOptions, TransactionCheck, ValidatedRecords};
+use milena_storage::fs::{
+    CrashPlan, FaultyFileSystem, SharedFileSystem, read_file, write_file_atomically,
+};
+use milena_storage::{
+    AppendOrigin, ErrorKind, Log, LogOptions, TransactionCheck, ValidatedRecords,
+};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -22,8 +26,18 @@ fn data(producer: i64, epoch: i16, sequence: i32) -> (Bytes, AppendOrigin) {
     (batch.sealed(Seal { transactional: true, ..Seal::default() }), AppendOrigin::Client)
 }
 
-fn marker(producer: i64, epoch: i16, commit: bool, coordinator_epoch: i32) -> (Bytes, AppendOrigin) {
-    let batch = EndTransactionMarker { commit, coordinator_epoch }.to_batch(NOW, producer, epoch, Vec::new());
+fn marker(
+    producer: i64,
+    epoch: i16,
+    commit: bool,
+    coordinator_epoch: i32,
+) -> (Bytes, AppendOrigin) {
+    let batch = EndTransactionMarker { commit, coordinator_epoch }.to_batch(
+        NOW,
+        producer,
+        epoch,
+        Vec::new(),
+    );
     (batch.into(), AppendOrigin::Coordinator)
 }
 
@@ -40,7 +54,8 @@ fn try_append(
 fn play(log: &mut Log, script: &str) {
     for step in script.split(' ') {
         let producer = i64::from(step.as_bytes()[0] - b'a');
-        let sequence = log.producer_state().last_entry(producer).map_or(0, |entry| entry.last_sequence() + 1);
+        let sequence =
+            log.producer_state().last_entry(producer).map_or(0, |entry| entry.last_sequence() + 1);
         let batch = if step.len() == 1 {
             data(producer, 0, sequence)
         } else {
@@ -56,7 +71,8 @@ fn log_of(fs: &SharedFileSystem, script: &str) -> Log {
     log
 }
 
-/// The offsets of the records that a consumer with `read_committed` gets, and of the markers that it passes.
+/// The offsets of the records that a consumer with `read_committed` gets, and of the markers that
+/// it passes.
 fn read_committed(log: &Log) -> (Vec<i64>, Vec<i64>) {
     let (reader, mut offset) = (log.reader(), log.log_start_offset());
     let stable = reader.last_stable_offset(log.log_end_offset());
@@ -140,7 +156,8 @@ fn transactions_40_fenced_epoch_is_refused_before_the_append() {
 fn only_a_new_transaction_needs_the_coordinator() {
     for (is_open, expected) in [(true, [false, true]), (false, [true, true])] {
         let mut log = open(&disk(), options(compacted()));
-        try_append(&mut log, if is_open { data(0, 1, 0) } else { marker(0, 1, true, 0) }, None).unwrap();
+        try_append(&mut log, if is_open { data(0, 1, 0) } else { marker(0, 1, true, 0) }, None)
+            .unwrap();
         assert_eq!(
             [1, 2].map(|epoch| log.begin_verification(0, epoch, 0).unwrap().needs_coordinator),
             expected
@@ -156,14 +173,21 @@ fn later_batch_waits_for_an_unverified_first_one() {
         log.begin_verification(producer, 0, sequence).unwrap();
     }
     assert_eq!(try_append(&mut log, data(0, 0, 6), None), Err(ErrorKind::OutOfOrderSequence));
-    assert_eq!([5, 6].map(|sequence| try_append(&mut log, data(0, 0, sequence), None)), [Ok(()); 2]);
+    assert_eq!(
+        [5, 6].map(|sequence| try_append(&mut log, data(0, 0, sequence), None)),
+        [Ok(()); 2]
+    );
 }
 
 #[test]
 fn transactions_41_epochs_of_a_marker_are_checked() {
     let mut log = log_of(&disk(), "a");
     let mut end = |epoch, coordinator| {
-        try_append(&mut log, marker(0, epoch, true, coordinator), Some(TransactionCheck::MarkerBumpsEpoch))
+        try_append(
+            &mut log,
+            marker(0, epoch, true, coordinator),
+            Some(TransactionCheck::MarkerBumpsEpoch),
+        )
     };
     assert_eq!(end(0, 3), Err(ErrorKind::InvalidProducerEpoch));
     assert_eq!([end(1, 3), end(1, 4)], [Ok(()); 2]);
@@ -187,7 +211,8 @@ fn transactions_43_stable_offset_waits_for_replication() {
     let fs = disk();
     let mut log = log_of(&fs, "a b a- b+ a a-");
     log.close().unwrap();
-    let reopened = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 2, ..options(compacted()) });
+    let reopened =
+        open(&fs, LogOptions { clean_shutdown: true, high_watermark: 2, ..options(compacted()) });
     for log in [log, reopened] {
         assert_eq!(
             [2, 3, 4, 5, 6].map(|high_watermark| log.reader().last_stable_offset(high_watermark)),
@@ -203,8 +228,11 @@ fn transactions_44_aborted_are_in_the_order_of_their_markers() {
     for (from, to, expected) in
         [(0, 9, &[1, 0, 7][..]), (0, 1, &[0]), (2, 7, &[1, 0]), (3, 8, &[0, 7]), (9, 9, &[])]
     {
-        let found: Vec<_> =
-            reader.aborted_transactions(from, to).iter().map(|aborted| aborted.first_offset).collect();
+        let found: Vec<_> = reader
+            .aborted_transactions(from, to)
+            .iter()
+            .map(|aborted| aborted.first_offset)
+            .collect();
         assert_eq!(found, expected, "{from}..{to}");
     }
 }
@@ -220,8 +248,10 @@ fn transactions_45_index_is_rebuilt_cut_and_deleted() {
     open(&fs, LogOptions { high_watermark: 5, ..options(compacted()) }).close().unwrap();
     assert_eq!(content(), entry);
     write_file_atomically(&*fs, path, b"corrupt").unwrap();
-    let mut log =
-        open(&fs, LogOptions { clean_shutdown: true, high_watermark: 5, ..options(small_segments(200)) });
+    let mut log = open(
+        &fs,
+        LogOptions { clean_shutdown: true, high_watermark: 5, ..options(small_segments(200)) },
+    );
     assert_eq!(content(), entry);
     log.truncate_to(1, NOW).unwrap();
     assert!(content().is_empty());
@@ -237,7 +267,10 @@ fn transactions_45_deleted_indexes_are_rebuilt() {
         for suffix in suffixes {
             fs.remove_file(&Path::new(INDEX).with_extension(suffix)).unwrap();
         }
-        let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 4, ..options(compacted()) });
+        let log = open(
+            &fs,
+            LogOptions { clean_shutdown: true, high_watermark: 4, ..options(compacted()) },
+        );
         assert_eq!(read_committed(&log).0, [2], "{suffixes:?}");
     }
 }
@@ -249,7 +282,10 @@ fn transactions_45_index_cut_between_entries_is_rebuilt() {
     let content = read_file(&*fs, path, 1_000).unwrap();
     for length in [34, 0] {
         write_file_atomically(&*fs, path, &content[..length]).unwrap();
-        let log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 6, ..options(compacted()) });
+        let log = open(
+            &fs,
+            LogOptions { clean_shutdown: true, high_watermark: 6, ..options(compacted()) },
+        );
         assert_eq!(read_committed(&log).0, [4], "{length} bytes");
     }
 }
@@ -266,7 +302,8 @@ fn marker_is_exempt_from_the_limits_of_its_topic() {
 fn transactions_46_open_transaction_keeps_its_producer() {
     let fs = disk();
     log_of(&fs, "a a+ b b+ a").close().unwrap();
-    let mut log = open(&fs, LogOptions { clean_shutdown: true, high_watermark: 5, ..options(compacted()) });
+    let mut log =
+        open(&fs, LogOptions { clean_shutdown: true, high_watermark: 5, ..options(compacted()) });
     log.remove_expired_producers(NOW + 2 * DAY);
     log.remove_expired_producers(NOW + 3 * DAY);
     let producers = log.producer_state().producers();
@@ -297,7 +334,11 @@ fn transactions_47_marker_outlives_its_records() {
         log.close().unwrap();
         log = open(
             &fs,
-            LogOptions { clean_shutdown: true, high_watermark: log.log_end_offset(), ..options(compacted()) },
+            LogOptions {
+                clean_shutdown: true,
+                high_watermark: log.log_end_offset(),
+                ..options(compacted())
+            },
         );
         let (records, markers) = read_committed(&log);
         assert_eq!((records, markers[0]), (vec![2], first_marker));
@@ -324,9 +365,10 @@ fn expected(steps: &[String]) -> Vec<i64> {
 fn script_of(log: &Log) -> Vec<String> {
     let step = |offset| {
         let batch =
-            RecordBatch::parse(&mut log.reader().read(offset, 0, i64::MAX, true).unwrap().records).unwrap();
-        let end =
-            EndTransactionMarker::from_batch(&batch).map_or("", |end| if end.commit { "+" } else { "-" });
+            RecordBatch::parse(&mut log.reader().read(offset, 0, i64::MAX, true).unwrap().records)
+                .unwrap();
+        let end = EndTransactionMarker::from_batch(&batch)
+            .map_or("", |end| if end.commit { "+" } else { "-" });
         format!("{}{end}", batch.header().producer_id)
     };
     (0..log.log_end_offset()).map(step).collect()

@@ -62,12 +62,17 @@ pub(crate) struct TopicHealth {
 
 /// Returns 2 without a leader, 1 with a replica that is not in sync, and otherwise 0.
 pub(crate) fn severity(partition: &PartitionInfo) -> u8 {
-    if partition.leader.is_none() { 2 } else { u8::from(partition.isr.len() < partition.replicas.len()) }
+    if partition.leader.is_none() {
+        2
+    } else {
+        u8::from(partition.isr.len() < partition.replicas.len())
+    }
 }
 
 impl TopicHealth {
     pub(crate) fn of(info: &Arc<TopicInfo>) -> Self {
-        let count = |level| info.partitions.iter().filter(|partition| severity(partition) == level).count();
+        let count =
+            |level| info.partitions.iter().filter(|partition| severity(partition) == level).count();
         Self { info: Arc::clone(info), leaderless: count(2), under_replicated: count(1) }
     }
 
@@ -76,8 +81,12 @@ impl TopicHealth {
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let mut squares: Vec<_> =
-            self.info.partitions.iter().map(|partition| (partition.leader, severity(partition))).collect();
+        let mut squares: Vec<_> = self
+            .info
+            .partitions
+            .iter()
+            .map(|partition| (partition.leader, severity(partition)))
+            .collect();
         if squares.len() > MAX_MAP_SQUARES {
             squares.sort_by_key(|(_, severity)| Reverse(*severity));
             squares.truncate(MAX_MAP_SQUARES);
@@ -109,8 +118,12 @@ impl ClusterSnapshot {
         topics.sort_by_cached_key(|topic| {
             (topic.leaderless == 0, topic.under_replicated == 0, Arc::clone(&topic.info.name))
         });
-        let mut next =
-            Self { topics, updated_at: Some(now), changes: self.changes.clone(), ..Self::default() };
+        let mut next = Self {
+            topics,
+            updated_at: Some(now),
+            changes: self.changes.clone(),
+            ..Self::default()
+        };
         next.brokers = self.next_brokers(&metadata, now);
         next.health = Health {
             brokers: next.brokers.len(),
@@ -132,7 +145,8 @@ impl ClusterSnapshot {
         next.metadata = Some(metadata);
         if self.metadata.is_some() {
             for text in
-                [self.broker_changes(&next), self.topic_changes(&next), self.leader_changes(&next)].concat()
+                [self.broker_changes(&next), self.topic_changes(&next), self.leader_changes(&next)]
+                    .concat()
             {
                 next.changes.push_front((now, text));
             }
@@ -141,11 +155,13 @@ impl ClusterSnapshot {
         next
     }
 
-    /// Builds the new list of brokers. One that has replicas but is missing from the metadata is shown as away.
+    /// Builds the new list of brokers. One that has replicas but is missing from the metadata is
+    /// shown as away.
     fn next_brokers(&self, metadata: &Cluster, now: i64) -> BTreeMap<i32, BrokerRow> {
         let mut brokers = BTreeMap::new();
         for node in metadata.nodes() {
-            let controller = metadata.controller().is_some_and(|controller| controller.id == node.id);
+            let controller =
+                metadata.controller().is_some_and(|controller| controller.id == node.id);
             let address = Some(format!("{}:{}", node.host, node.port));
             brokers.insert(
                 node.id,
@@ -172,7 +188,8 @@ impl ClusterSnapshot {
                     }
                 });
                 broker.replicas += 1;
-                broker.in_sync += usize::from(partition.leader.is_some() && partition.isr.contains(&id));
+                broker.in_sync +=
+                    usize::from(partition.leader.is_some() && partition.isr.contains(&id));
                 broker.leads += usize::from(partition.leader == Some(id));
             }
         }
@@ -199,9 +216,14 @@ impl ClusterSnapshot {
                 Some(old) if old.partitions.len() != info.partitions.len() => "now has",
                 Some(_) => return None,
             };
-            Some(format!("Topic {} {verb} {}", info.name, counted(info.partitions.len(), "partition")))
+            Some(format!(
+                "Topic {} {verb} {}",
+                info.name,
+                counted(info.partitions.len(), "partition")
+            ))
         });
-        let mut all = deleted.map(|topic| format!("Topic {} deleted", topic.info.name)).chain(grown);
+        let mut all =
+            deleted.map(|topic| format!("Topic {} deleted", topic.info.name)).chain(grown);
         let mut named: Vec<_> = all.by_ref().take(MAX_NAMED_TOPICS).collect();
         named.extend(
             Some(all.count())
@@ -215,20 +237,27 @@ impl ClusterSnapshot {
         let mut moves: BTreeMap<_, usize> = BTreeMap::new();
         for topic in &next.topics {
             let old = self.topic(&topic.info.name).into_iter().flat_map(|old| &old.partitions);
-            for (old, new) in old.zip(&topic.info.partitions).filter(|(old, new)| old.leader != new.leader) {
+            for (old, new) in
+                old.zip(&topic.info.partitions).filter(|(old, new)| old.leader != new.leader)
+            {
                 *moves.entry((old.leader, new.leader)).or_default() += 1;
             }
         }
         let texts = moves.into_iter().map(|(leaders, count)| match leaders {
-            (Some(old), Some(new)) => format!("{} moved from {old} to {new}", counted(count, "leader")),
-            (None, Some(new)) => format!("{} got broker {new} as leader", counted(count, "partition")),
+            (Some(old), Some(new)) => {
+                format!("{} moved from {old} to {new}", counted(count, "leader"))
+            }
+            (None, Some(new)) => {
+                format!("{} got broker {new} as leader", counted(count, "partition"))
+            }
             (_, None) => format!("{} lost the leader", counted(count, "partition")),
         });
         texts.collect()
     }
 
     pub(crate) fn to_json(&self) -> Value {
-        let shown = || self.topics.iter().filter(|topic| !topic.info.is_internal || topic.has_problems());
+        let shown =
+            || self.topics.iter().filter(|topic| !topic.info.is_internal || topic.has_problems());
         json!({
             "id": self.metadata.as_ref().and_then(|metadata| metadata.cluster_id()),
             "updated_at": self.updated_at,

@@ -10,7 +10,8 @@ const STUCK_AFTER_MS: i64 = 90_000;
 
 /// How long the unread records of each partition have waited for a commit.
 ///
-/// The total lag cannot show a stuck group: it is also constant while a group keeps up, and it can fall while one partition is blocked.
+/// The total lag cannot show a stuck group: it is also constant while a group keeps up, and it can
+/// fall while one partition is blocked.
 #[derive(Clone, Default)]
 pub(crate) struct CommitProgress(BTreeMap<TopicPartition, Backlog>);
 
@@ -31,7 +32,8 @@ impl CommitProgress {
     ) {
         let previous = std::mem::take(&mut self.0);
         for (id, partition) in partitions {
-            // Many clients never commit past the last transaction marker, which leaves a harmless lag of 1.
+            // Many clients never commit past the last transaction marker, which leaves a harmless
+            // lag of 1.
             if !has_members || partition.is_topic_unassigned || partition.lag().unwrap_or(0) <= 1 {
                 continue;
             }
@@ -56,7 +58,8 @@ impl CommitProgress {
 mod tests {
     use super::*;
 
-    /// Each case has the committed offset and the end offset of three polls, which are one minute apart.
+    /// Each case has the committed offset and the end offset of three polls, which are one minute
+    /// apart.
     #[test]
     fn ui_43_partition_is_stuck_if_members_leave_its_lag_uncommitted() {
         for (case, has_members, polls, expected) in [

@@ -35,11 +35,12 @@ pub(crate) struct GroupsSnapshot {
 #[derive(Clone)]
 pub(crate) struct WatchedGroup {
     pub(crate) description: GroupDescription,
-    /// Sorted for display: first the partitions whose committed offset is beyond the log end, then the others by lag, and last those of
-    /// topics that the group no longer reads.
+    /// Sorted for display: first the partitions whose committed offset is beyond the log end, then
+    /// the others by lag, and last those of topics that the group no longer reads.
     pub(crate) partitions: Vec<(TopicPartition, PartitionLag)>,
     pub(crate) updated_at: i64,
-    /// If the last poll has failed for the group or for an end offset: the time of the last complete one.
+    /// If the last poll has failed for the group or for an end offset: the time of the last
+    /// complete one.
     pub(crate) old_since: Option<i64>,
     /// The partitions whose end offset is from an earlier poll.
     pub(crate) old_ends: BTreeSet<TopicPartition>,
@@ -59,8 +60,10 @@ pub(crate) struct FirstUnread {
 
 impl WatchedGroup {
     fn partitions_of(&self, topic: Option<&str>) -> impl Iterator<Item = &PartitionLag> {
-        let of_topic =
-            self.partitions.iter().filter(move |(id, _)| topic.is_none_or(|topic| *id.topic == *topic));
+        let of_topic = self
+            .partitions
+            .iter()
+            .filter(move |(id, _)| topic.is_none_or(|topic| *id.topic == *topic));
         of_topic.map(|(_, partition)| partition)
     }
 
@@ -170,8 +173,8 @@ pub(crate) struct GroupParams {
 }
 
 impl GroupsSnapshot {
-    /// Returns the groups in display order: an exact match of the filter, those with offsets beyond the log end, stuck ones, those whose lag is
-    /// growing, and then the rest by lag.
+    /// Returns the groups in display order: an exact match of the filter, those with offsets beyond
+    /// the log end, stuck ones, those whose lag is growing, and then the rest by lag.
     pub(crate) fn to_json(&self, params: &GroupParams, paging: &Paging) -> Value {
         let (filter, topic) = (params.filter.to_lowercase(), params.topic.as_deref());
         let is_named = |name: &str| name.to_lowercase().contains(&filter);
@@ -189,8 +192,10 @@ impl GroupsSnapshot {
                 Reverse(group.lag(topic)),
             )
         });
-        let mut list = paging
-            .to_json(groups.len(), paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)));
+        let mut list = paging.to_json(
+            groups.len(),
+            paging.select(&groups, MAX_ROWS).iter().map(|group| group.row(topic)),
+        );
         list["omitted"] = self.omitted.len().into();
         list["omitted_matches"] = self
             .omitted

@@ -10,7 +10,8 @@ pub(crate) struct Health {
     pub(crate) silent: Vec<i32>,
     /// Brokers with a log directory that is offline.
     pub(crate) failed_disks: Vec<i32>,
-    /// Partitions whose leader has no log directory left. The metadata of a single broker still names it as the leader.
+    /// Partitions whose leader has no log directory left. The metadata of a single broker still
+    /// names it as the leader.
     pub(crate) diskless: usize,
     pub(crate) partitions: usize,
     pub(crate) leaderless: usize,
@@ -26,7 +27,9 @@ impl Health {
     pub(crate) fn to_json(&self) -> Value {
         let alert = match &self.away[..] {
             [] if self.silent.len() == 1 => format!("Broker {} does not answer.", self.silent[0]),
-            [] if !self.silent.is_empty() => format!("{} brokers do not answer.", self.silent.len()),
+            [] if !self.silent.is_empty() => {
+                format!("{} brokers do not answer.", self.silent.len())
+            }
             [] if self.failed_disks.len() == 1 => {
                 format!("A disk of broker {} is full or has failed.", self.failed_disks[0])
             }
@@ -47,37 +50,52 @@ impl Health {
             && self.under_replicated == 0
             && !self.has_faults;
         let (level, effect) = match self.leaderless + self.diskless {
-            offline @ 1.. => ("bad", format!("{} cannot be read or written.", counted(offline, "partition"))),
+            offline @ 1.. => {
+                ("bad", format!("{} cannot be read or written.", counted(offline, "partition")))
+            }
             _ if !self.silent.is_empty() => {
                 ("bad", "Some partitions may be out of reach from here.".to_owned())
             }
-            _ if self.has_faults && self.away.is_empty() => ("warn", "Clients may feel it.".to_owned()),
-            // Say nothing about writes. They depend on min.insync.replicas, which the doctor checks.
+            _ if self.has_faults && self.away.is_empty() => {
+                ("warn", "Clients may feel it.".to_owned())
+            }
+            // Say nothing about writes. They depend on min.insync.replicas, which the doctor
+            // checks.
             _ if self.under_replicated > 0 => ("warn", "Everything can be read.".to_owned()),
-            _ => (if is_whole { "ok" } else { "warn" }, "Everything can be read and written.".to_owned()),
+            _ => (
+                if is_whole { "ok" } else { "warn" },
+                "Everything can be read and written.".to_owned(),
+            ),
         };
         json!({ "level": level, "alert": alert, "effect": effect, "reasons": self.reasons() })
     }
 
     fn reasons(&self) -> Vec<String> {
-        let have = |count| format!("{} {}", grouped(count), if count == 1 { "has" } else { "have" });
+        let have =
+            |count| format!("{} {}", grouped(count), if count == 1 { "has" } else { "have" });
         let leaders = match (self.partitions, self.leaderless) {
             (0, _) => return vec!["There are no topics yet.".to_owned()],
             _ if self.diskless > 0 => {
                 return vec![
-                    "Free some space, or repair the disk. The broker's log has the cause.".to_owned(),
+                    "Free some space, or repair the disk. The broker's log has the cause."
+                        .to_owned(),
                 ];
             }
             (1, 0) => "The one partition has a leader.".to_owned(),
             (all, 0) => format!("All {} partitions have a leader.", grouped(all)),
-            (all, leaderless) => format!("Of {}, {} no leader.", counted(all, "partition"), have(leaderless)),
+            (all, leaderless) => {
+                format!("Of {}, {} no leader.", counted(all, "partition"), have(leaderless))
+            }
         };
         let replicas = match (self.under_replicated, self.last_replica) {
             (0, _) if self.leaderless > 0 => return vec![leaders],
             (0, _) => "All replicas are in sync.".to_owned(),
             (behind, 0) => format!("{} a replica that is not in sync.", have(behind)),
             (_, last) => {
-                format!("{} one replica left in sync: if its broker fails, too, they stop.", have(last))
+                format!(
+                    "{} one replica left in sync: if its broker fails, too, they stop.",
+                    have(last)
+                )
             }
         };
         vec![leaders, replicas]
@@ -90,7 +108,11 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
 }
 
 fn grouped(count: usize) -> String {
-    if count < 1000 { count.to_string() } else { format!("{},{:03}", grouped(count / 1000), count % 1000) }
+    if count < 1000 {
+        count.to_string()
+    } else {
+        format!("{},{:03}", grouped(count / 1000), count % 1000)
+    }
 }
 
 #[cfg(test)]
@@ -105,7 +127,8 @@ mod tests {
             (1002, 1, "1,002 partitions cannot be read or written."),
         ] {
             let health =
-                Health { away: vec![2], leaderless, under_replicated, ..Health::default() }.to_json();
+                Health { away: vec![2], leaderless, under_replicated, ..Health::default() }
+                    .to_json();
             assert_eq!([&health["alert"], &health["effect"]], ["Broker 2 is away.", effect]);
         }
     }

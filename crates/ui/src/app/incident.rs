@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
-/// Plays the incident at a speed from 1 to 10, and reports its progress. It may block. Returns the plot as SVG, or an error text.
+/// Plays the incident at a speed from 1 to 10, and reports its progress. It may block. Returns the
+/// plot as SVG, or an error text.
 pub type IncidentPlayer = fn(u32, &dyn Fn(&IncidentProgress)) -> Result<String, String>;
 
 /// The progress of a run so far. Times are milliseconds since its start.

@@ -60,8 +60,9 @@ impl EventLog {
     }
 
     fn push_change(&mut self, channel: &str, text: Bytes, now: i64) {
-        while let Some(old) =
-            self.changes.pop_front_if(|old| old.at < now - KEPT_MS || self.change_bytes > MAX_KEPT_BYTES)
+        while let Some(old) = self
+            .changes
+            .pop_front_if(|old| old.at < now - KEPT_MS || self.change_bytes > MAX_KEPT_BYTES)
         {
             self.change_bytes -= old.text.len();
             self.last_expired_id = old.id;
@@ -71,7 +72,8 @@ impl EventLog {
         self.changes.push_back(event);
     }
 
-    /// Returns the text of the events after `seen`, and advances it. If some have expired, returns `reset` and all kept events.
+    /// Returns the text of the events after `seen`, and advances it. If some have expired, returns
+    /// `reset` and all kept events.
     fn read(&self, channels: &[String], seen: &mut i64) -> Vec<Bytes> {
         let mut parts = Vec::new();
         if !(self.last_expired_id..=self.last_id).contains(seen) {
@@ -84,7 +86,9 @@ impl EventLog {
             changes.chain(states).filter(|event| channels.contains(&event.channel)).collect();
         events.sort_by_key(|event| event.id);
         parts.extend(
-            events.iter().flat_map(|event| [Bytes::from(format!("id: {}\n", event.id)), event.text.clone()]),
+            events
+                .iter()
+                .flat_map(|event| [Bytes::from(format!("id: {}\n", event.id)), event.text.clone()]),
         );
         *seen = self.last_id;
         parts
@@ -93,8 +97,8 @@ impl EventLog {
 
 impl Live {
     pub(crate) fn new() -> Self {
-        // Event ids start at the current time, so they are higher than those of an earlier process. A tab that was opened before a restart
-        // then gets `reset`.
+        // Event ids start at the current time, so they are higher than those of an earlier process.
+        // A tab that was opened before a restart then gets `reset`.
         let first_id = now_ms() * 1000;
         Self {
             log: watch::Sender::new(EventLog {
@@ -188,9 +192,11 @@ pub(crate) async fn get(
     Query(params): Query<LiveParams>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
-    let permit =
-        Arc::clone(&app.live.streams).try_acquire_owned().map_err(|_| ApiError::busy("live streams"))?;
-    let mut seen = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
+    let permit = Arc::clone(&app.live.streams)
+        .try_acquire_owned()
+        .map_err(|_| ApiError::busy("live streams"))?;
+    let mut seen =
+        headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok()).unwrap_or(0);
     let mut log = app.live.log.subscribe();
     Ok(stream("text/event-stream", move |out| async move {
         let (_permit, subscription) = (permit, LiveSubscription::new(app, &params.want));
@@ -218,7 +224,8 @@ mod tests {
         {
             log.push_change(channel, text.into(), at);
         }
-        let read = |mut seen| String::from_utf8(log.read(&["a".to_owned()], &mut seen).concat()).unwrap();
+        let read =
+            |mut seen| String::from_utf8(log.read(&["a".to_owned()], &mut seen).concat()).unwrap();
         assert_eq!(read(2), "id: 4\nnew");
         assert_eq!(read(4), "");
         for unknown in [0, 5] {

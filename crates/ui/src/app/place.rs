@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 
 use crate::http::{ApiError, ApiResult};
 
-/// A longer position does not fit into a URL. It is stored on the server, and the URL refers to it by name.
+/// A longer position does not fit into a URL. It is stored on the server, and the URL refers to it
+/// by name.
 const MAX_PLACE_BYTES: usize = 2000;
 const MAX_SAVED_BYTES: usize = 4 << 20;
 
@@ -34,13 +35,14 @@ pub(crate) struct SavedPlaces(Mutex<VecDeque<(String, String)>>);
 impl SavedPlaces {
     pub(crate) fn parse(&self, text: &str) -> ApiResult<(ReadDirection, Place)> {
         if text.contains(":saved-") {
-            let saved = self.0.lock().iter().find(|(name, _)| name == text).map(|(_, place)| place.clone());
-            return saved
-                .as_deref()
-                .and_then(parse)
-                .ok_or_else(|| ApiError::invalid("this place has expired: start at the newest records"));
+            let saved =
+                self.0.lock().iter().find(|(name, _)| name == text).map(|(_, place)| place.clone());
+            return saved.as_deref().and_then(parse).ok_or_else(|| {
+                ApiError::invalid("this place has expired: start at the newest records")
+            });
         }
-        parse(text).ok_or_else(|| ApiError::invalid("invalid `from`: use newest, oldest, follow, time:MILLISECONDS, offset:N, or `next` of a response"))
+        parse(text).ok_or_else(|| ApiError::invalid("invalid `from`: use newest, oldest, follow, time:MILLISECONDS, offset:N, or `next` \
+            of a response"))
     }
 
     /// Returns the text that [`parse`](Self::parse) takes. `None` without offsets.
@@ -86,8 +88,12 @@ fn parse(text: &str) -> Option<(ReadDirection, Place)> {
     Some(match text.split_once(':').unwrap_or((text, "")) {
         ("" | "newest", "") => (ReadDirection::Backward, Place::Common(StartAt::End)),
         ("oldest", "") => (ReadDirection::Forward, Place::Common(StartAt::Beginning)),
-        ("time", millis) => (ReadDirection::Forward, Place::Common(StartAt::Timestamp(number(millis)?))),
-        ("offset", offset) => (ReadDirection::Forward, Place::Common(StartAt::Offset(number(offset)?))),
+        ("time", millis) => {
+            (ReadDirection::Forward, Place::Common(StartAt::Timestamp(number(millis)?)))
+        }
+        ("offset", offset) => {
+            (ReadDirection::Forward, Place::Common(StartAt::Offset(number(offset)?)))
+        }
         ("before", list) => (ReadDirection::Backward, offsets(list)?),
         ("since", list) => (ReadDirection::Forward, offsets(list)?),
         _ => return None,

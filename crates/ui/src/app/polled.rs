@@ -47,7 +47,8 @@ impl<T> Polled<T> {
         self.latest.send_replace((Arc::new(value), Some(Instant::now() + interval)));
     }
 
-    /// Waits until a poll is requested, or until the value is stale and wanted. Returns whether it was requested.
+    /// Waits until a poll is requested, or until the value is stale and wanted. Returns whether it
+    /// was requested.
     pub(crate) async fn wait_until_due(&self, is_wanted: impl Fn() -> bool) -> bool {
         if !self.is_stale() {
             sleep(MIN_INTERVAL).await;

@@ -52,7 +52,9 @@ impl RecordAccess {
     }
 
     pub(crate) fn admit_follower(&self) -> ApiResult<OwnedSemaphorePermit> {
-        Arc::clone(&self.followers).try_acquire_owned().map_err(|_| ApiError::busy("followed topics"))
+        Arc::clone(&self.followers)
+            .try_acquire_owned()
+            .map_err(|_| ApiError::busy("followed topics"))
     }
 }
 

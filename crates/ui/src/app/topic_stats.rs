@@ -42,7 +42,8 @@ impl History {
             .collect()
     }
 
-    /// Returns the start of the growth, if the value has grown at least three times in a row up to now.
+    /// Returns the start of the growth, if the value has grown at least three times in a row up to
+    /// now.
     pub(crate) fn growing_since(&self) -> Option<i64> {
         let pairs = self.0.iter().rev().zip(self.0.iter().rev().skip(1));
         pairs.take_while(|(new, old)| new.1 > old.1).skip(2).last().map(|(_, old)| old.0)
@@ -68,7 +69,13 @@ impl TopicStats {
         (!self.rates.is_empty()).then(|| self.rates.values().sum())
     }
 
-    fn add_sample(&mut self, topic: &TopicInfo, starts: &[Option<i64>], ends: Vec<Option<i64>>, now: i64) {
+    fn add_sample(
+        &mut self,
+        topic: &TopicInfo,
+        starts: &[Option<i64>],
+        ends: Vec<Option<i64>>,
+        now: i64,
+    ) {
         self.records = count_records(starts, &ends);
         self.rates.clear();
         let elapsed_ms = now - self.offsets_read_at;
@@ -76,7 +83,8 @@ impl TopicStats {
             if let (Some(leader), Some(old), Some(new), 1..SETTINGS_INTERVAL_MS) =
                 (partition.leader, old, new, elapsed_ms)
             {
-                *self.rates.entry(leader).or_default() += (new - old).max(0) as f64 * 1e3 / elapsed_ms as f64;
+                *self.rates.entry(leader).or_default() +=
+                    (new - old).max(0) as f64 * 1e3 / elapsed_ms as f64;
             }
         }
         if let Some(rate) = self.rate() {
@@ -88,14 +96,16 @@ impl TopicStats {
 
 /// Returns `None` if an offset is unknown.
 fn count_records(starts: &[Option<i64>], ends: &[Option<i64>]) -> Option<i64> {
-    let counts = starts.iter().zip(ends).map(|(start, end)| Some((*end)?.saturating_sub((*start)?).max(0)));
+    let counts =
+        starts.iter().zip(ends).map(|(start, end)| Some((*end)?.saturating_sub((*start)?).max(0)));
     counts.collect::<Option<Vec<_>>>().map(sum_offsets)
 }
 
 #[derive(Default)]
 pub(crate) struct TopicStatsCache {
     topics: Mutex<BTreeMap<Arc<str>, TopicStats>>,
-    /// Lets one request at a time read offsets. Most of the waiting requests can then use the figures that the previous one has read.
+    /// Lets one request at a time read offsets. Most of the waiting requests can then use the
+    /// figures that the previous one has read.
     offsets_turn: tokio::sync::Mutex<()>,
     settings_turn: tokio::sync::Mutex<()>,
 }
@@ -126,16 +136,21 @@ impl TopicStatsCache {
         if due.is_empty() {
             return;
         }
-        let request = admin.describe_configs(due.iter().map(|topic| ConfigResource::topic(&*topic.name)));
+        let request =
+            admin.describe_configs(due.iter().map(|topic| ConfigResource::topic(&*topic.name)));
         let described = request.timeout(POLL_TIMEOUT).await;
         for (topic, (_, entries)) in due.iter().zip(described.into_iter().flatten()) {
             if entries.as_ref().is_err_and(milena::Error::is_retriable) {
                 continue;
             }
-            let kept =
-                entries.into_iter().flatten().filter(|entry| KEPT_SETTINGS.contains(&entry.name.as_str()));
+            let kept = entries
+                .into_iter()
+                .flatten()
+                .filter(|entry| KEPT_SETTINGS.contains(&entry.name.as_str()));
             let settings = kept.filter_map(|entry| Some((entry.name, entry.value?))).collect();
-            self.update(&topic.name, |stats| (stats.settings, stats.settings_read_at) = (settings, now_ms()));
+            self.update(&topic.name, |stats| {
+                (stats.settings, stats.settings_read_at) = (settings, now_ms())
+            });
         }
     }
 
@@ -183,8 +198,9 @@ impl TopicStatsCache {
         let mut known = self.topics.lock();
         change(known.entry(Arc::clone(topic)).or_default());
         if known.len() > MAX_TOPICS
-            && let Some((oldest, _)) =
-                known.iter().min_by_key(|(_, stats)| stats.offsets_read_at.max(stats.settings_read_at))
+            && let Some((oldest, _)) = known
+                .iter()
+                .min_by_key(|(_, stats)| stats.offsets_read_at.max(stats.settings_read_at))
         {
             let oldest = Arc::clone(oldest);
             known.remove(&oldest);
@@ -197,7 +213,8 @@ pub(crate) fn led_partitions<'a>(
     partitions: impl IntoIterator<Item = &'a PartitionInfo>,
 ) -> Vec<TopicPartition> {
     let led = partitions.into_iter().filter(|partition| partition.leader.is_some());
-    led.map(|partition| TopicPartition::new(Arc::clone(&partition.topic), partition.partition)).collect()
+    led.map(|partition| TopicPartition::new(Arc::clone(&partition.topic), partition.partition))
+        .collect()
 }
 
 /// Returns the offsets of the partitions whose leaders answer.

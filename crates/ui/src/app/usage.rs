@@ -12,11 +12,12 @@ use super::topic_stats::MAX_TOPIC_ROWS;
 use crate::app::{App, POLL_TIMEOUT, now_ms};
 
 const INTERVAL: Duration = Duration::from_secs(10);
-/// How often the log directories of a large, healthy cluster are read. This is expensive, because each response lists all replicas of its
-/// broker.
+/// How often the log directories of a large, healthy cluster are read. This is expensive, because
+/// each response lists all replicas of its broker.
 const DISKS_INTERVAL_MS: i64 = 60_000;
 const RATE_HISTORY_MS: i64 = 5 * 60_000;
-/// Traffic is not measured in a cluster with more partitions than this, because it requires the offsets of all of them.
+/// Traffic is not measured in a cluster with more partitions than this, because it requires the
+/// offsets of all of them.
 const MAX_MEASURED_PARTITIONS: usize = 2_000;
 
 #[derive(Default, Clone)]
@@ -53,11 +54,14 @@ impl Disks {
         *self.sizes.get(topic)?.get(usize::try_from(partition).ok()?)?
     }
 
-    /// Returns the brokers with a failed log directory, and whether each has a working one. Returns none if the figures are old.
+    /// Returns the brokers with a failed log directory, and whether each has a working one. Returns
+    /// none if the figures are old.
     pub(crate) fn failures(&self, now: i64) -> Vec<(i32, bool)> {
         let is_recent = now - self.read_at < 2 * DISKS_INTERVAL_MS;
-        let failed =
-            self.log_dirs.iter().filter(|(_, dirs)| is_recent && dirs.iter().any(|dir| dir.error.is_some()));
+        let failed = self
+            .log_dirs
+            .iter()
+            .filter(|(_, dirs)| is_recent && dirs.iter().any(|dir| dir.error.is_some()));
         failed.map(|(id, dirs)| (*id, dirs.iter().any(|dir| dir.error.is_none()))).collect()
     }
 
@@ -75,16 +79,24 @@ impl Disks {
             }
             let described = app.admin.describe_log_dirs([broker.id]).timeout(POLL_TIMEOUT).await;
             // Without the permission to ask, the page shows no sizes.
-            for dir in described.and_then(milena::admin::PerItem::all).into_iter().flatten().flatten() {
+            for dir in
+                described.and_then(milena::admin::PerItem::all).into_iter().flatten().flatten()
+            {
                 for (id, replica) in &dir.replicas {
-                    if let Some(size) =
-                        disks.sizes.get_mut(&id.topic).and_then(|sizes| sizes.get_mut(id.partition as usize))
+                    if let Some(size) = disks
+                        .sizes
+                        .get_mut(&id.topic)
+                        .and_then(|sizes| sizes.get_mut(id.partition as usize))
                     {
                         *size = Some(replica.size).max(*size);
                     }
                 }
                 disks.log_dirs.entry(broker.id).or_default().push(LogDirRow {
-                    size: dir.replicas.values().map(|replica| replica.size).fold(0, i64::saturating_add),
+                    size: dir
+                        .replicas
+                        .values()
+                        .map(|replica| replica.size)
+                        .fold(0, i64::saturating_add),
                     replicas: dir.replicas.len(),
                     path: dir.path,
                     error: dir.error.map(|error| error.to_string()),
@@ -101,27 +113,30 @@ pub(crate) async fn poll_usage(app: Arc<App>) {
     loop {
         app.usage.wait_until_due(|| app.live.is_wanted("usage")).await;
         let (cluster, mut usage) = (app.cluster.current().await, Usage::clone(&app.usage.latest()));
-        let is_small =
-            cluster.topics.len() <= MAX_TOPIC_ROWS && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
+        let is_small = cluster.topics.len() <= MAX_TOPIC_ROWS
+            && cluster.health.partitions <= MAX_MEASURED_PARTITIONS;
         let failures = usage.disks.failures(now_ms());
-        let is_due = is_small || !failures.is_empty() || now_ms() - usage.disks.read_at >= DISKS_INTERVAL_MS;
+        let is_due =
+            is_small || !failures.is_empty() || now_ms() - usage.disks.read_at >= DISKS_INTERVAL_MS;
         if cluster.outage.is_none() && is_due {
             usage.disks = Arc::new(Disks::read(&app, &cluster).await);
         }
         if usage.disks.failures(now_ms()) != failures {
-            // Publish the state of the disks now. The offset requests below can hang on a failed disk, and the health summary must not wait
-            // for them.
+            // Publish the state of the disks now. The offset requests below can hang on a failed
+            // disk, and the health summary must not wait for them.
             app.usage.set(usage.clone(), INTERVAL);
             app.cluster.request();
         }
         usage.rates.retain(|(at, _)| now_ms() - at < RATE_HISTORY_MS);
         if cluster.outage.is_none() && is_small && app.live.is_wanted("usage") {
-            let topics: Vec<_> = cluster.topics.iter().map(|topic| Arc::clone(&topic.info)).collect();
+            let topics: Vec<_> =
+                cluster.topics.iter().map(|topic| Arc::clone(&topic.info)).collect();
             app.topic_stats.refresh_offsets(&app.admin, &topics).await;
             let rates = app.topic_stats.leader_rates(&topics);
             usage.rates.extend((!rates.is_empty()).then(|| (now_ms(), rates)));
         }
-        let json = json!({ "log_dirs": usage.disks.log_dirs, "rates": is_small.then_some(&usage.rates) });
+        let json =
+            json!({ "log_dirs": usage.disks.log_dirs, "rates": is_small.then_some(&usage.rates) });
         app.live.publish_state("usage", "usage", &json);
         app.usage.set(usage, INTERVAL);
     }

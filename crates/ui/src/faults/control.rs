@@ -4,7 +4,9 @@ use std::io;
 
 use axum::Json;
 use axum::extract::State;
-use milena_control::{ClusterStatus, Command, ControlClient, ControlPort, ControlRequest, ReportedBroker};
+use milena_control::{
+    ClusterStatus, Command, ControlClient, ControlPort, ControlRequest, ReportedBroker,
+};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -18,7 +20,8 @@ pub(super) struct ControlConnection(ControlClient);
 impl ControlConnection {
     pub(super) async fn send(config: &ClusterConfig, request: ControlRequest) -> ApiResult<Self> {
         let missing = || ApiError::not_found("control port: only an embedded cluster has faults");
-        let port = ControlPort::find(&config.control.as_ref().ok_or_else(missing)?.dir).map_err(broken)?;
+        let port =
+            ControlPort::find(&config.control.as_ref().ok_or_else(missing)?.dir).map_err(broken)?;
         let mut client = ControlClient::connect(&port).await.map_err(broken)?;
         client.send(&request).await.map_err(broken)?;
         Ok(Self(client))
@@ -31,14 +34,18 @@ impl ControlConnection {
 }
 
 fn broken(error: impl Into<io::Error>) -> ApiError {
-    ApiError::unavailable(format!("the control port of the cluster does not answer: {}", error.into()))
+    ApiError::unavailable(format!(
+        "the control port of the cluster does not answer: {}",
+        error.into()
+    ))
 }
 
 /// Returns the lines of `milena cluster status --json`.
 pub(crate) async fn broker_states(config: &ClusterConfig) -> ApiResult<Vec<ReportedBroker>> {
     let request = ControlRequest::new(Command::Status {});
     let status = async { ControlConnection::send(config, request).await?.next().await };
-    let status: ClusterStatus = tokio::time::timeout(POLL_TIMEOUT, status).await.map_err(broken)??;
+    let status: ClusterStatus =
+        tokio::time::timeout(POLL_TIMEOUT, status).await.map_err(broken)??;
     Ok(status.brokers)
 }
 

@@ -50,8 +50,14 @@ impl ProbeProducer {
             (first..first + brokers.min(2)).map(|index| (index % brokers) as i32 + 1).collect()
         };
         let topic = NewTopic::new(PROBE_TOPIC)
-            .assignments((0..MIN_PARTITIONS.next_multiple_of(brokers.max(1))).map(replicas).collect())
-            .configs([("retention.ms", "600000"), ("segment.ms", "60000"), ("min.insync.replicas", "1")]);
+            .assignments(
+                (0..MIN_PARTITIONS.next_multiple_of(brokers.max(1))).map(replicas).collect(),
+            )
+            .configs([
+                ("retention.ms", "600000"),
+                ("segment.ms", "60000"),
+                ("min.insync.replicas", "1"),
+            ]);
         if app.cluster.current().await.topic(PROBE_TOPIC).is_none()
             && let Err(error) = app.admin.create_topic(topic).await
             && error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS)
@@ -67,7 +73,8 @@ impl ProbeProducer {
                 waits: Waits::default(),
             });
         let partitions: Vec<_> = partitions.collect();
-        let mut ticks = interval(Duration::from_secs(partitions.len().max(1) as u64) / RECORDS_PER_SECOND);
+        let mut ticks =
+            interval(Duration::from_secs(partitions.len().max(1) as u64) / RECORDS_PER_SECOND);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         Ok(Self { producer, partitions, ticks, has_failed: false })
     }

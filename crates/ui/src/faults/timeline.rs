@@ -10,8 +10,8 @@ use super::probe::Waits;
 
 const BAND_MS: i64 = 60_000;
 const MAX_CHANGES: usize = 100;
-/// How long after a fault's end the waits of records are still attributed to it. Records that a fault has held up are acknowledged only
-/// afterwards.
+/// How long after a fault's end the waits of records are still attributed to it. Records that a
+/// fault has held up are acknowledged only afterwards.
 const AFTERMATH_MS: i64 = 5_000;
 
 /// The state of a partition from a time on.
@@ -51,9 +51,10 @@ impl Timeline {
     pub(super) fn apply(&mut self, report: WatchedCluster) -> Vec<(&'static str, Value)> {
         let mut changes = Vec::new();
         for (id, (old, new)) in self.report.partitions.iter().zip(&report.partitions).enumerate() {
-            for (kind, old, new) in
-                [("leaders", json!(old.leader), json!(new.leader)), ("isr", json!(old.isr), json!(new.isr))]
-            {
+            for (kind, old, new) in [
+                ("leaders", json!(old.leader), json!(new.leader)),
+                ("isr", json!(old.isr), json!(new.isr)),
+            ] {
                 if old != new {
                     changes.push((
                         kind,
@@ -73,8 +74,9 @@ impl Timeline {
     fn update_effects(&mut self) {
         let WatchedCluster { at, faults, partitions, .. } = &self.report;
         self.effects.retain(|id, _| faults.iter().any(|fault| fault.fault == *id));
-        for fault in
-            faults.iter().filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
+        for fault in faults
+            .iter()
+            .filter(|fault| self.probing_since.is_some_and(|since| since <= fault.began_at))
         {
             let new_effect = |band| PartitionEffect {
                 role: role_in(band, fault),
@@ -121,7 +123,9 @@ impl Timeline {
             .iter()
             .filter(|fault| fault.ended_at.is_none_or(|end| now < end + AFTERMATH_MS))
         {
-            for (effect, waits) in self.effects.get_mut(&fault.fault).into_iter().flatten().zip(partitions) {
+            for (effect, waits) in
+                self.effects.get_mut(&fault.fault).into_iter().flatten().zip(partitions)
+            {
                 let wait_ms = waits.longest_ms.min((now - fault.began_at) as f64);
                 effect.longest_wait_ms = effect.longest_wait_ms.max(wait_ms);
                 effect.failed += u64::from(waits.failed);
@@ -131,7 +135,10 @@ impl Timeline {
 
     /// Whether a fault is active, or has ended within the time of the chart.
     pub(super) fn has_recent_fault(&self) -> bool {
-        self.report.faults.iter().any(|fault| fault.ended_at.is_none_or(|end| self.report.at < end + BAND_MS))
+        self.report
+            .faults
+            .iter()
+            .any(|fault| fault.ended_at.is_none_or(|end| self.report.at < end + BAND_MS))
     }
 
     pub(super) fn to_json(&self) -> Value {
@@ -146,18 +153,23 @@ impl Timeline {
     }
 }
 
-/// Returns the brokers that cannot work as leaders, although the controller may not have replaced them yet.
+/// Returns the brokers that cannot work as leaders, although the controller may not have replaced
+/// them yet.
 fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
     let mut silent = Vec::new();
     for fault in cluster.faults.iter().filter(|fault| fault.ended_at.is_none()) {
         match fault.command {
-            Command::Kill { broker } | Command::Pause { broker } | Command::BlackHole { broker } => {
+            Command::Kill { broker }
+            | Command::Pause { broker }
+            | Command::BlackHole { broker } => {
                 silent.push(broker);
             }
             // The faults of a scenario show only in the states of the brokers.
             Command::Play { .. } => {
-                let away =
-                    cluster.brokers.iter().filter(|broker| broker.state != "running" || broker.black_hole);
+                let away = cluster
+                    .brokers
+                    .iter()
+                    .filter(|broker| broker.state != "running" || broker.black_hole);
                 silent.extend(away.map(|broker| broker.broker));
             }
             _ => {}
@@ -166,7 +178,8 @@ fn silent_brokers(cluster: &WatchedCluster) -> Vec<i32> {
     silent
 }
 
-/// Takes the role from the partition's history, because a clean shutdown is reported only after leadership has moved away from the broker.
+/// Takes the role from the partition's history, because a clean shutdown is reported only after
+/// leadership has moved away from the broker.
 fn role_in(band: &VecDeque<BandSegment>, fault: &ReportedFault) -> &'static str {
     match (band.iter().rfind(|segment| segment.at <= fault.began_at), fault.command.broker()) {
         (Some(segment), Some(broker)) if segment.leader == Some(broker) => "leader",
@@ -183,14 +196,17 @@ mod tests {
     fn timeline() -> Value {
         let mut timeline = Timeline::default();
         let fault = json!([{ "fault": 7, "command": "black-hole", "broker": 2, "began_at": 100 }]);
-        for (at, leader, waits) in [(0, 2, [5000.0; 3]), (110, 2, [1.0; 3]), (1100, 3, [900.0, 1000.0, 3.0])]
+        for (at, leader, waits) in
+            [(0, 2, [5000.0; 3]), (110, 2, [1.0; 3]), (1100, 3, [900.0, 1000.0, 3.0])]
         {
             let partitions = json!([{ "leader": 1, "isr": [1, 2] }, { "leader": leader, "isr": [leader] }, { "leader": 3, "isr": [3, 1] }]);
             let faults = if at == 0 { json!([]) } else { fault.clone() };
-            let report =
-                json!({ "at": at, "brokers": [], "clients": [], "faults": faults, "partitions": partitions });
+            let report = json!({ "at": at, "brokers": [], "clients": [], "faults": faults, "partitions": partitions });
             timeline.apply(serde_json::from_value(report).unwrap());
-            timeline.add_waits(at, &waits.map(|longest_ms| Waits { longest_ms, acknowledged: 0, failed: 1 }));
+            timeline.add_waits(
+                at,
+                &waits.map(|longest_ms| Waits { longest_ms, acknowledged: 0, failed: 1 }),
+            );
         }
         timeline.to_json()
     }
@@ -207,8 +223,7 @@ mod tests {
 
     #[test]
     fn ui_17_silent_leader_is_no_leader() {
-        let expected =
-            json!([{ "at": 0, "leader": 2 }, { "at": 110, "leader": null }, { "at": 1100, "leader": 3 }]);
+        let expected = json!([{ "at": 0, "leader": 2 }, { "at": 110, "leader": null }, { "at": 1100, "leader": 3 }]);
         assert_eq!(timeline()["bands"][1], expected);
     }
 }

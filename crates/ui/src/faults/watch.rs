@@ -22,9 +22,11 @@ const CHANNEL: &str = "faults";
 const WAITS_INTERVAL: Duration = Duration::from_millis(250);
 const CLIENTS_INTERVAL_MS: u64 = 1_000;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The probe outlives the last tab by this time, so that a reload or a look at a shell does not lose the chart.
+/// The probe outlives the last tab by this time, so that a reload or a look at a shell does not
+/// lose the chart.
 const LINGER: Duration = Duration::from_secs(10);
-/// Replaces `LINGER` while the chart shows a fault. The user may be looking at its effect on another page.
+/// Replaces `LINGER` while the chart shows a fault. The user may be looking at its effect on
+/// another page.
 const FAULT_LINGER: Duration = Duration::from_mins(10);
 
 pub(crate) async fn watch(app: Arc<App>) {
@@ -77,7 +79,11 @@ async fn watch_while_wanted(app: &App) -> ApiResult<()> {
     Ok(())
 }
 
-async fn run_probe(app: &App, brokers: usize, measured: mpsc::Sender<milena::Result<Vec<(i32, Waits)>>>) {
+async fn run_probe(
+    app: &App,
+    brokers: usize,
+    measured: mpsc::Sender<milena::Result<Vec<(i32, Waits)>>>,
+) {
     let start = || async {
         loop {
             match ProbeProducer::start(app, brokers).await {
@@ -88,7 +94,8 @@ async fn run_probe(app: &App, brokers: usize, measured: mpsc::Sender<milena::Res
         }
     };
     let mut probe = start().await;
-    // Discard the first measurements, because those records also wait for connections and a producer id.
+    // Discard the first measurements, because those records also wait for connections and a
+    // producer id.
     let _ = timeout(2 * WAITS_INTERVAL, probe.run()).await;
     probe.take_waits();
     loop {
@@ -131,7 +138,8 @@ impl ClientRates {
         let before = std::mem::replace(self, Self { at: report.at, records: BTreeMap::new() });
         let rows = report.clients.iter().map(|client| {
             let key = (client.client_id.clone(), client.library.clone());
-            let added = before.records.get(&key).map(|records| client.records.saturating_sub(*records));
+            let added =
+                before.records.get(&key).map(|records| client.records.saturating_sub(*records));
             self.records.insert(key, client.records);
             let mut row = json!(client);
             row["rate"] = added.map(|added| added * 1000 / report.at.abs_diff(before.at)).into();
@@ -147,7 +155,10 @@ pub(crate) struct PinRequest {
     pinned: bool,
 }
 
-pub(crate) async fn pin_probe(State(app): AppState, Json(request): Json<PinRequest>) -> Json<Value> {
+pub(crate) async fn pin_probe(
+    State(app): AppState,
+    Json(request): Json<PinRequest>,
+) -> Json<Value> {
     app.live.set_pinned(CHANNEL, request.pinned);
     Json(json!({ "ok": true }))
 }

@@ -1,4 +1,5 @@
-//! Consumer groups and their lag: the task that polls them, and the requests that show and move them.
+//! Consumer groups and their lag: the task that polls them, and the requests that show and move
+//! them.
 
 mod offsets;
 mod poll;

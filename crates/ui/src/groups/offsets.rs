@@ -68,7 +68,8 @@ pub(crate) async fn move_offsets(
     let mut partitions = Vec::new();
     for topic in topics {
         let found = find_topic(&app, topic).await?;
-        partitions.extend(found.partitions.iter().map(|info| TopicPartition::new(topic, info.partition)));
+        partitions
+            .extend(found.partitions.iter().map(|info| TopicPartition::new(topic, info.partition)));
     }
     partitions.retain(|id| request.partition.is_none_or(|partition| id.partition == partition));
     let target = match request.to {
@@ -80,7 +81,9 @@ pub(crate) async fn move_offsets(
     };
     let plan = app.admin.plan_offset_reset(&group, partitions, target).await?;
     if plan.changes.is_empty() {
-        return Err(ApiError::not_found(&format!("committed offset of group {group} for these partitions")));
+        return Err(ApiError::not_found(&format!(
+            "committed offset of group {group} for these partitions"
+        )));
     }
     if !params.dry_run {
         plan.apply(&app.admin).await?.all()?;

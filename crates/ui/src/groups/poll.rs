@@ -1,4 +1,5 @@
-//! Polls the groups. This is the only poll that runs without a tab, because the history of the lag needs it (behaviour ui_13).
+//! Polls the groups. This is the only poll that runs without a tab, because the history of the lag
+//! needs it (behaviour ui_13).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,14 +9,16 @@ use std::time::Duration;
 use milena::admin::{GroupLag, GroupState, GroupType};
 use tokio::time::{Instant, timeout_at};
 
-use crate::app::groups::{CHANNEL, FirstUnread, GroupParams, GroupsSnapshot, MAX_GROUPS, WatchedGroup};
+use crate::app::groups::{
+    CHANNEL, FirstUnread, GroupParams, GroupsSnapshot, MAX_GROUPS, WatchedGroup,
+};
 use crate::app::{App, POLL_TIMEOUT, now_ms};
 use crate::http::Paging;
 use crate::records::{SHORT_POLL_MS, first_record};
 
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The maximum number of Fetch requests in one poll. Measuring a group's lag in seconds takes one, so with more lagging groups they take
-/// turns.
+/// The maximum number of Fetch requests in one poll. Measuring a group's lag in seconds takes one,
+/// so with more lagging groups they take turns.
 const MAX_FETCHES: usize = 20;
 
 pub(crate) async fn poll(app: Arc<App>) {
@@ -45,7 +48,11 @@ pub(crate) async fn poll(app: Arc<App>) {
 }
 
 fn publish(app: &App, snapshot: &GroupsSnapshot) {
-    app.live.publish_state(CHANNEL, "groups", &snapshot.to_json(&GroupParams::default(), &Paging::default()));
+    app.live.publish_state(
+        CHANNEL,
+        "groups",
+        &snapshot.to_json(&GroupParams::default(), &Paging::default()),
+    );
     for (name, group) in &snapshot.groups {
         let channel = format!("group:{name}");
         if app.live.is_wanted(&channel) {
@@ -54,7 +61,8 @@ fn publish(app: &App, snapshot: &GroupsSnapshot) {
     }
 }
 
-/// Updates the groups whose brokers answer. The others keep their old figures, and the first error is returned.
+/// Updates the groups whose brokers answer. The others keep their old figures, and the first error
+/// is returned.
 async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> {
     let (mut names, mut outcome) = (Vec::new(), Ok(()));
     snapshot.silent_brokers.clear();
@@ -70,7 +78,10 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
             snapshot.streams_groups +=
                 groups.iter().filter(|group| group.group_type == GroupType::Streams).count();
             let consumers = groups.into_iter().filter(|group| {
-                matches!(group.group_type, GroupType::Classic | GroupType::Consumer | GroupType::Share)
+                matches!(
+                    group.group_type,
+                    GroupType::Classic | GroupType::Consumer | GroupType::Share
+                )
             });
             names.extend(consumers.map(|group| (group.state == GroupState::Empty, group.group_id)));
         }));
@@ -79,7 +90,8 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     names.sort_unstable();
     names.sort_by_cached_key(|(_, name)| !app.live.is_wanted(&format!("group:{name}")));
     snapshot.omitted = names.iter().skip(MAX_GROUPS).map(|(_, name)| name.clone()).collect();
-    let names: BTreeSet<String> = names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
+    let names: BTreeSet<String> =
+        names.into_iter().take(MAX_GROUPS).map(|(_, name)| name).collect();
     if outcome.is_ok() || snapshot.groups.len() > MAX_GROUPS {
         snapshot.groups.retain(|name, _| names.contains(name));
     }
@@ -89,10 +101,13 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
     let report = app.admin.describe_group_lag(&names).timeout(POLL_TIMEOUT).await?;
     for (name, group) in report.groups {
         match group {
-            Err(error) | Ok(GroupLag { offsets_error: Some(error), .. }) => outcome = outcome.and(Err(error)),
+            Err(error) | Ok(GroupLag { offsets_error: Some(error), .. }) => {
+                outcome = outcome.and(Err(error))
+            }
             Ok(lag) => {
                 let group = next_state(snapshot.groups.remove(&name), lag);
-                if let Some(error) = report.end_errors.first().filter(|_| group.old_since.is_some()) {
+                if let Some(error) = report.end_errors.first().filter(|_| group.old_since.is_some())
+                {
                     outcome = outcome.and(Err(error.clone()));
                 }
                 snapshot.groups.insert(name, group);
@@ -105,12 +120,19 @@ async fn update(app: &App, snapshot: &mut GroupsSnapshot) -> milena::Result<()> 
 fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
     let mut old_ends = BTreeSet::new();
     // A partition without a leader keeps its last end. Otherwise its lag would seem to be gone.
-    for (id, before) in old.iter().flat_map(|old| &old.partitions).filter(|(_, before)| before.end.is_some())
+    for (id, before) in
+        old.iter().flat_map(|old| &old.partitions).filter(|(_, before)| before.end.is_some())
     {
-        if let Some(partition) = lag.partitions.get_mut(id).filter(|partition| partition.end.is_none()) {
-            // The commit may be newer than the end offset that we know. That must not be shown as an offset beyond the log end.
-            partition.end =
-                if before.is_beyond_end() { before.end } else { before.end.max(partition.committed) };
+        if let Some(partition) =
+            lag.partitions.get_mut(id).filter(|partition| partition.end.is_none())
+        {
+            // The commit may be newer than the end offset that we know. That must not be shown as
+            // an offset beyond the log end.
+            partition.end = if before.is_beyond_end() {
+                before.end
+            } else {
+                before.end.max(partition.committed)
+            };
             partition.start = before.start;
             old_ends.insert(id.clone());
         }
@@ -119,8 +141,9 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
     partitions.sort_by_key(|(_, partition)| {
         (partition.is_topic_unassigned, !partition.is_beyond_end(), Reverse(partition.lag()))
     });
-    let (history, progress, first_unread, old_since) =
-        old.map(|old| (old.history, old.progress, old.first_unread, old.old_since)).unwrap_or_default();
+    let (history, progress, first_unread, old_since) = old
+        .map(|old| (old.history, old.progress, old.first_unread, old.old_since))
+        .unwrap_or_default();
     let mut group = WatchedGroup {
         description: lag.description,
         partitions,
@@ -131,7 +154,11 @@ fn next_state(old: Option<WatchedGroup>, mut lag: GroupLag) -> WatchedGroup {
         progress,
         first_unread,
     };
-    group.progress.update(&group.partitions, !group.description.members.is_empty(), group.updated_at);
+    group.progress.update(
+        &group.partitions,
+        !group.description.members.is_empty(),
+        group.updated_at,
+    );
     if let Some(lag) = group.lag(None).filter(|_| group.old_since.is_none()) {
         group.history.push(group.updated_at, lag as f64);
     }
@@ -143,13 +170,17 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
         group.knows_first_unread()
             && group.first_unread.as_ref().is_some_and(|unread| unread.timestamp.is_some())
     };
-    let mut due: Vec<_> =
-        snapshot.groups.values_mut().filter(|group| group.lag(None) > Some(0) && !is_known(group)).collect();
+    let mut due: Vec<_> = snapshot
+        .groups
+        .values_mut()
+        .filter(|group| group.lag(None) > Some(0) && !is_known(group))
+        .collect();
     due.sort_by_key(|group| {
         (group.first_unread.as_ref().map(|unread| unread.read_at), Reverse(group.lag(None)))
     });
     due.truncate(MAX_FETCHES);
-    let Some(Ok(mut consumer)) = (!due.is_empty()).then(|| app.config.consumer(SHORT_POLL_MS)) else {
+    let Some(Ok(mut consumer)) = (!due.is_empty()).then(|| app.config.consumer(SHORT_POLL_MS))
+    else {
         return;
     };
     let deadline = Instant::now() + POLL_TIMEOUT;
@@ -157,8 +188,12 @@ async fn read_first_unread(app: &App, snapshot: &mut GroupsSnapshot) {
         let Some((id, slowest)) = group.slowest().cloned() else { continue };
         let Some((first, end)) = slowest.next_offset().zip(slowest.end) else { continue };
         let read = timeout_at(deadline, first_record(&mut consumer, &id, first..end)).await;
-        let timestamp =
-            read.ok().and_then(Result::ok).flatten().map(|record| record.timestamp).filter(|at| *at >= 0);
+        let timestamp = read
+            .ok()
+            .and_then(Result::ok)
+            .flatten()
+            .map(|record| record.timestamp)
+            .filter(|at| *at >= 0);
         group.first_unread =
             Some(FirstUnread { position: (id, first), timestamp, read_at: group.updated_at });
         if Instant::now() >= deadline {

@@ -8,7 +8,8 @@ use crate::app::AppState;
 use crate::app::groups::{CHANNEL, GroupParams, MAX_GROUPS};
 use crate::http::{ApiError, ApiResult, Paging};
 
-/// Browsers resolve `.` and `..` in a path, even with escapes. So these names, and `~..` and the like, get a `~` before them.
+/// Browsers resolve `.` and `..` in a path, even with escapes. So these names, and `~..` and the
+/// like, get a `~` before them.
 pub(super) fn group_name(mut segment: String) -> String {
     if segment.starts_with('~') && matches!(segment.trim_start_matches('~'), "." | "..") {
         segment.remove(0);
@@ -33,7 +34,8 @@ pub(crate) async fn get(
     let mut snapshot = app.groups.current().await;
     if snapshot.omitted.contains(&name) {
         return Err(ApiError::unavailable(format!(
-            "only {MAX_GROUPS} groups are watched. While its page is open, group {name} joins them within 10 s"
+            "only {MAX_GROUPS} groups are watched. While its page is open, group {name} joins \
+             them within 10 s"
         )));
     }
     let is_incomplete = snapshot

@@ -23,7 +23,10 @@ fn read(name: &str) -> Option<Vec<u8>> {
     Some(ASSETS.get_file(name)?.contents().to_vec())
 }
 
-pub(crate) async fn serve_asset(State(access): State<Arc<Access>>, uri: Uri) -> ApiResult<Response> {
+pub(crate) async fn serve_asset(
+    State(access): State<Arc<Access>>,
+    uri: Uri,
+) -> ApiResult<Response> {
     find(access.base_path(), uri.path()).ok_or_else(|| ApiError::not_found("such page"))
 }
 
@@ -41,12 +44,14 @@ fn find(base_path: &str, path: &str) -> Option<Response> {
         };
         let base = format!(r#"<base href="{root}/">"#);
         return Some(
-            Html(String::from_utf8_lossy(&index).replace(r#"<base href="/">"#, &base)).into_response(),
+            Html(String::from_utf8_lossy(&index).replace(r#"<base href="/">"#, &base))
+                .into_response(),
         );
     };
     let (stem, extension) = name.split_once('.')?;
-    let is_plain =
-        |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-');
+    let is_plain = |part: &str| {
+        !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'-')
+    };
     let content_type = match extension {
         _ if !stem.split('/').all(is_plain) => return None,
         "js" => "text/javascript; charset=utf-8",

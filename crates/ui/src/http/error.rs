@@ -68,7 +68,8 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// For a change that cannot be undone, the request must repeat the name of the object as a confirmation (behaviour ui_31).
+/// For a change that cannot be undone, the request must repeat the name of the object as a
+/// confirmation (behaviour ui_31).
 pub(crate) fn check_confirmation(name: &str, confirmation: Option<&str>) -> ApiResult<()> {
     if confirmation == Some(name) {
         return Ok(());

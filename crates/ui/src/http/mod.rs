@@ -1,7 +1,7 @@
 //! The parts of the server that know nothing of Kafka's topics and groups.
 //!
-//! Start with `access.rs`, which checks the host, the origin and the token of a request. A handler fails with
-//! an [`ApiError`].
+//! Start with `access.rs`, which checks the host, the origin and the token of a request. A handler
+//! fails with an [`ApiError`].
 
 mod access;
 mod assets;

@@ -16,7 +16,8 @@ use crate::app::place::Place;
 use crate::app::{App, POLL_TIMEOUT};
 use crate::http::{ApiError, ApiResult};
 
-/// fetch.max.wait.ms of a consumer that seeks. It is short, because the fetch after a seek has to wait for the one in flight.
+/// fetch.max.wait.ms of a consumer that seeks. It is short, because the fetch after a seek has to
+/// wait for the one in flight.
 pub(crate) const SHORT_POLL_MS: u32 = 10;
 /// The time that leaders get for a response, while a broker is known to be silent.
 const SILENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,27 +39,37 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    /// Whether the search needs a schema of the last record that the registry has not returned. Such a record is never passed over.
+    /// Whether the search needs a schema of the last record that the registry has not returned.
+    /// Such a record is never passed over.
     pub(super) fn is_blocked(&self, decoder: &RecordDecoder) -> bool {
         decoder.key.outage().is_some() && self.search.reads_key()
             || decoder.value.outage().is_some() && self.search.reads_value()
     }
 
     /// Returns the row of the last record of the decoder, if it matches.
-    pub(super) fn row_of(&self, record: &ConsumerRecord, decoder: &RecordDecoder) -> Option<String> {
-        self.search.matches(decoder.content(record)).then(|| row_line(record, decoder, &self.columns))
+    pub(super) fn row_of(
+        &self,
+        record: &ConsumerRecord,
+        decoder: &RecordDecoder,
+    ) -> Option<String> {
+        self.search
+            .matches(decoder.content(record))
+            .then(|| row_line(record, decoder, &self.columns))
     }
 }
 
-/// Returns the partitions whose leaders answer, and the others. One silent broker must not hide a topic, or keep a reader waiting.
+/// Returns the partitions whose leaders answer, and the others. One silent broker must not hide a
+/// topic, or keep a reader waiting.
 pub(super) async fn split_by_availability(
     app: &App,
     partitions: &[PartitionInfo],
 ) -> ApiResult<[Vec<TopicPartition>; 2]> {
-    let _waiting = app.records.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
+    let _waiting =
+        app.records.waiting_readers.try_acquire().map_err(|_| ApiError::busy("reads"))?;
     let samples: BTreeMap<i32, TopicPartition> =
         partitions.iter().filter_map(|info| Some((info.leader?, id_of(info)))).collect();
-    let timeout = if app.groups.latest().silent_brokers.is_empty() { POLL_TIMEOUT } else { SILENT_TIMEOUT };
+    let timeout =
+        if app.groups.latest().silent_brokers.is_empty() { POLL_TIMEOUT } else { SILENT_TIMEOUT };
     let specs: Vec<_> = samples.values().map(|id| (id.clone(), OffsetSpec::Latest)).collect();
     let responses = app.admin.list_offsets(specs).timeout(timeout).await?;
     let mut answering = Vec::new();
@@ -70,7 +81,11 @@ pub(super) async fn split_by_availability(
         }
     }
     Ok([true, false].map(|responses| {
-        partitions.iter().filter(|info| answering.contains(&info.leader) == responses).map(id_of).collect()
+        partitions
+            .iter()
+            .filter(|info| answering.contains(&info.leader) == responses)
+            .map(id_of)
+            .collect()
     }))
 }
 
@@ -93,8 +108,10 @@ pub(super) async fn offsets_of_place(
     partitions: &[TopicPartition],
     place: &Place,
 ) -> ApiResult<BTreeMap<i32, i64>> {
-    let starts: Vec<_> =
-        partitions.iter().filter_map(|id| Some((id.clone(), place.start_of(id.partition)?))).collect();
+    let starts: Vec<_> = partitions
+        .iter()
+        .filter_map(|id| Some((id.clone(), place.start_of(id.partition)?)))
+        .collect();
     if starts.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -107,7 +124,8 @@ pub(super) fn read_from(
     consumer: &mut Consumer,
     starts: impl IntoIterator<Item = (TopicPartition, StartAt)>,
 ) -> ApiResult<()> {
-    // Clear the assignment first. Otherwise a partition with the same start as before would keep its position, and stay paused.
+    // Clear the assignment first. Otherwise a partition with the same start as before would keep
+    // its position, and stay paused.
     consumer.assign([])?;
     Ok(consumer.assign(starts)?)
 }

@@ -5,7 +5,8 @@ use std::cmp::Ordering;
 /// The number `sign × 0.digits × 10^exponent`.
 pub(super) struct Decimal<'a> {
     sign: i8,
-    /// The significant digits, without leading or trailing zeros. This is a slice of the input, so it may contain a decimal point to skip.
+    /// The significant digits, without leading or trailing zeros. This is a slice of the input, so
+    /// it may contain a decimal point to skip.
     digits: &'a str,
     exponent: i64,
 }
@@ -43,7 +44,8 @@ mod tests {
 
     #[test]
     fn ui_01_numbers_are_compared_exactly() {
-        let ascending = "-1e400,-10 -1e1,-9.5,0 -0.0 0e9,0.05 5e-2 .050,4.5 45E-1,100 1e+2,9223372036854775806,9223372036854775807";
+        let ascending = "-1e400,-10 -1e1,-9.5,0 -0.0 0e9,0.05 5e-2 .050,4.5 45E-1,100 \
+            1e+2,9223372036854775806,9223372036854775807";
         let ranked = ascending
             .split(',')
             .enumerate()
@@ -54,6 +56,10 @@ mod tests {
                 assert_eq!(order, a_rank.cmp(&b_rank), "{a} {b}");
             }
         }
-        assert!(["", "-", ".", "e5", "1e", "1.2.3", "x"].iter().all(|text| Decimal::parse(text).is_none()));
+        assert!(
+            ["", "-", ".", "e5", "1e", "1.2.3", "x"]
+                .iter()
+                .all(|text| Decimal::parse(text).is_none())
+        );
     }
 }

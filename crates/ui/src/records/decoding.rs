@@ -11,7 +11,8 @@ use super::fields::Content;
 use crate::app::App;
 use crate::schemas::{REGISTRY_TIMEOUT, silence_message};
 
-/// After a timeout, the registry is not asked for this long. Otherwise each record would wait for it.
+/// After a timeout, the registry is not asked for this long. Otherwise each record would wait for
+/// it.
 const SILENCE_PAUSE: Duration = Duration::from_secs(10);
 
 /// Decodes the records of one request, one after the other, into the same buffers.
@@ -49,7 +50,8 @@ impl DecodedPart {
         if let DecodeOutcome::Unavailable(message) = &self.outcome { Some(message) } else { None }
     }
 
-    /// Returns the decoded JSON, or else `raw`. A JSON string is returned without its quotes, so that `key=us` finds it.
+    /// Returns the decoded JSON, or else `raw`. A JSON string is returned without its quotes, so
+    /// that `key=us` finds it.
     fn json_or<'a>(&'a self, raw: Option<&'a [u8]>) -> Option<&'a [u8]> {
         match (&self.outcome, self.json.trim_ascii_end()) {
             (DecodeOutcome::Decoded(_), [b'"', json @ .., b'"'] | json) => Some(json),
@@ -61,7 +63,12 @@ impl DecodedPart {
 impl RecordDecoder {
     pub(super) fn new(app: &App) -> Self {
         let decoder = app.schema_decoder.clone();
-        Self { decoder, paused_until: None, key: DecodedPart::default(), value: DecodedPart::default() }
+        Self {
+            decoder,
+            paused_until: None,
+            key: DecodedPart::default(),
+            value: DecodedPart::default(),
+        }
     }
 
     pub(super) async fn decode(&mut self, record: &ConsumerRecord) {
@@ -78,7 +85,9 @@ impl RecordDecoder {
                     DecodeOutcome::Unavailable(silence_message())
                 }
                 Some(decoder) => {
-                    match timeout(REGISTRY_TIMEOUT, decoder.decode(record, part, &mut decoded.json)).await {
+                    match timeout(REGISTRY_TIMEOUT, decoder.decode(record, part, &mut decoded.json))
+                        .await
+                    {
                         Ok(Ok(schema)) => DecodeOutcome::Decoded(schema),
                         Ok(Err(error)) if error.is_unavailable() => {
                             DecodeOutcome::Unavailable(error.to_string())
@@ -110,20 +119,22 @@ impl RecordDecoder {
         self.key.outage().or(self.value.outage())
     }
 
-    /// Whether a search sees only the raw bytes of a part with a schema, although the registry is not down.
+    /// Whether a search sees only the raw bytes of a part with a schema, although the registry is
+    /// not down.
     pub(super) fn is_undecoded(&self) -> bool {
-        [&self.key, &self.value]
-            .iter()
-            .any(|part| matches!(part.outcome, DecodeOutcome::NoRegistry | DecodeOutcome::Invalid(_)))
+        [&self.key, &self.value].iter().any(|part| {
+            matches!(part.outcome, DecodeOutcome::NoRegistry | DecodeOutcome::Invalid(_))
+        })
     }
 }
 
 fn bytes_of(record: &ConsumerRecord, part: Part) -> &[u8] {
-    if part == Part::Key { record.key.as_deref() } else { record.value.as_deref() }.unwrap_or_default()
+    if part == Part::Key { record.key.as_deref() } else { record.value.as_deref() }
+        .unwrap_or_default()
 }
 
-/// Whether the bytes start with a schema id. The id 0 does not count: no registry assigns it, but every small number from Kafka's
-/// `LongSerializer` starts with those bytes.
+/// Whether the bytes start with a schema id. The id 0 does not count: no registry assigns it, but
+/// every small number from Kafka's `LongSerializer` starts with those bytes.
 fn has_schema_id(record: &ConsumerRecord, part: Part) -> bool {
     let (bytes, name) = if part == Part::Key {
         (&record.key, "__key_schema_id")
@@ -136,7 +147,8 @@ fn has_schema_id(record: &ConsumerRecord, part: Part) -> bool {
     })
 }
 
-/// Whether the key may be a large number from Kafka's `LongSerializer`, which looks like an unknown schema id.
+/// Whether the key may be a large number from Kafka's `LongSerializer`, which looks like an unknown
+/// schema id.
 fn is_long_key(record: &ConsumerRecord, part: Part) -> bool {
     part == Part::Key && bytes_of(record, part).len() == size_of::<i64>()
 }

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use milena::ConsumerRecord;
-use serde::de::{Deserialize as _, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{
+    Deserialize as _, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
 use serde_json::value::RawValue;
 
 /// A record, with its key and its value in the form that is searched.
@@ -19,7 +21,8 @@ impl<'a> Content<'a> {
         Self { record, key: record.key.as_deref(), value: record.value.as_deref() }
     }
 
-    /// Calls `found` with the unchanged text of each field at `path`. Arrays and duplicate keys can give several.
+    /// Calls `found` with the unchanged text of each field at `path`. Arrays and duplicate keys can
+    /// give several.
     ///
     /// `key.id` is the field `id` of the key, if the key has it. `.key.id` is always in the value.
     pub(super) fn visit_fields(self, path: FieldPath<'_>, found: &mut dyn FnMut(&'a str)) {
@@ -60,7 +63,8 @@ fn visit_json<'de>(json: &'de [u8], path: FieldPath<'_>, found: &mut dyn FnMut(&
     let json = if let [0, _, _, _, _, framed @ ..] = json { framed } else { json };
     if matches!(json.trim_ascii_start().first(), Some(b'{' | b'[')) {
         // Invalid JSON has no fields after its error.
-        let _ = FieldFinder { path, found }.deserialize(&mut serde_json::Deserializer::from_slice(json));
+        let _ = FieldFinder { path, found }
+            .deserialize(&mut serde_json::Deserializer::from_slice(json));
     }
 }
 
@@ -107,7 +111,10 @@ impl<'de> Visitor<'de> for FieldFinder<'_, 'de> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while list.next_element_seed(FieldFinder { path: self.path, found: &mut *self.found })?.is_some() {}
+        while list
+            .next_element_seed(FieldFinder { path: self.path, found: &mut *self.found })?
+            .is_some()
+        {}
         Ok(())
     }
 

@@ -51,19 +51,24 @@ pub(super) async fn follow(
     // The first line promises all later records, so the offsets must be known before it.
     let ends = offsets_at(&consumer, &selection.partitions, StartAt::End).await?;
     let start_of = |partition| match (place.start_of(partition), ends.get(&partition)) {
-        (Some(StartAt::Offset(offset)), end) => StartAt::Offset(end.map_or(offset, |end| offset.min(*end))),
+        (Some(StartAt::Offset(offset)), end) => {
+            StartAt::Offset(end.map_or(offset, |end| offset.min(*end)))
+        }
         (_, end) => end.copied().map_or(StartAt::End, StartAt::Offset),
     };
     let mut positions: Positions = all.map(|id| (id.clone(), start_of(id.partition))).collect();
     read_from(&mut consumer, positions.clone())?;
-    let mut progress = FollowProgress { next: format_place(app, &positions), ..FollowProgress::default() };
+    let mut progress =
+        FollowProgress { next: format_place(app, &positions), ..FollowProgress::default() };
     let mut decoder = RecordDecoder::new(app);
     loop {
         out.send_line(json!({ "progress": progress })).await?;
-        let (ends_at, read_before, mut rows, mut bytes) = (Instant::now() + INTERVAL, progress.read, 0, 0);
+        let (ends_at, read_before, mut rows, mut bytes) =
+            (Instant::now() + INTERVAL, progress.read, 0, 0);
         'interval: while Instant::now() < ends_at {
             let Ok(polled) = timeout_at(ends_at, consumer.poll()).await else { break };
-            let records = polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
+            let records =
+                polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
             let partition = TopicPartition::new(Arc::clone(&selection.topic), records.partition);
             for record in &records {
                 let record = record?;
@@ -101,31 +106,45 @@ pub(super) async fn follow(
         if selection.is_whole_topic && add_new_partitions(app, &selection.topic, &mut positions) {
             read_from(&mut consumer, positions.clone())?;
         }
-        // Long positions are stored in a bounded cache. Saving one for each line would evict those that are still needed.
-        progress.next =
-            if positions.len() <= MAX_PROGRESS_PARTITIONS { format_place(app, &positions) } else { None };
+        // Long positions are stored in a bounded cache. Saving one for each line would evict those
+        // that are still needed.
+        progress.next = if positions.len() <= MAX_PROGRESS_PARTITIONS {
+            format_place(app, &positions)
+        } else {
+            None
+        };
     }
 }
 
-/// Adds the partitions that were added to the topic since the request began. Returns whether there were any.
+/// Adds the partitions that were added to the topic since the request began. Returns whether there
+/// were any.
 fn add_new_partitions(app: &App, topic: &Arc<str>, positions: &mut Positions) -> bool {
-    let (known, count) =
-        (positions.len(), app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len()));
+    let (known, count) = (
+        positions.len(),
+        app.cluster.latest().topic(topic).map_or(0, |topic| topic.partitions.len()),
+    );
     positions.extend(
-        (known..count).map(|id| (TopicPartition::new(Arc::clone(topic), id as i32), StartAt::Offset(0))),
+        (known..count)
+            .map(|id| (TopicPartition::new(Arc::clone(topic), id as i32), StartAt::Offset(0))),
     );
     known < count
 }
 
 fn format_place(app: &App, positions: &Positions) -> Option<String> {
     let known = positions.iter().filter(|(_, start)| **start != StartAt::End);
-    app.records.places.format(ReadDirection::Forward, known.map(|(id, start)| (id.partition, *start)))
+    app.records
+        .places
+        .format(ReadDirection::Forward, known.map(|(id, start)| (id.partition, *start)))
 }
 
-/// Leaves about `count` records to read: those that fit one interval. Returns whether it has skipped any.
+/// Leaves about `count` records to read: those that fit one interval. Returns whether it has
+/// skipped any.
 async fn skip_to_newest(app: &App, positions: &mut Positions, count: i64) -> bool {
-    let known: Vec<_> =
-        positions.iter().filter(|(_, start)| **start != StartAt::End).map(|(id, _)| id.clone()).collect();
+    let known: Vec<_> = positions
+        .iter()
+        .filter(|(_, start)| **start != StartAt::End)
+        .map(|(id, _)| id.clone())
+        .collect();
     let ends = known_offsets(&app.admin, &known, OffsetSpec::Latest).await;
     let mut unread = Vec::new();
     for (id, start) in positions {

@@ -35,7 +35,8 @@ pub(crate) async fn histogram(
     }
     let [partitions, _] = split_by_availability(&app, &topic.partitions).await?;
     let key = (Arc::clone(&topic.name), topic.id, partitions.len(), params);
-    // The lock allows only one such request in flight, because many lookups by timestamp can stall a broker.
+    // The lock allows only one such request in flight, because many lookups by timestamp can stall
+    // a broker.
     let mut cache = app.records.histograms.lock().await;
     cache.retain(|kept| kept.expires_at > now_ms());
     if let Some(kept) = cache.iter().find(|kept| kept.key == key) {
@@ -57,12 +58,17 @@ async fn measure(
     partitions: &[TopicPartition],
     params: HistogramParams,
 ) -> ApiResult<Option<Value>> {
-    let Some(first) = timestamps(app, partitions, OffsetSpec::AtTimestamp(0)).await?.into_iter().min() else {
+    let Some(first) =
+        timestamps(app, partitions, OffsetSpec::AtTimestamp(0)).await?.into_iter().min()
+    else {
         return Ok(None);
     };
     // Brokers before Kafka 3.0 cannot look up the largest timestamp.
-    let last =
-        timestamps(app, partitions, OffsetSpec::MaxTimestamp).await.unwrap_or_default().into_iter().max();
+    let last = timestamps(app, partitions, OffsetSpec::MaxTimestamp)
+        .await
+        .unwrap_or_default()
+        .into_iter()
+        .max();
     let from = params.from.unwrap_or(first).max(0);
     let to = params.to.or(last).unwrap_or_else(now_ms).max(from);
     let buckets = params.buckets.unwrap_or(MAX_BUCKETS).clamp(1, MAX_BUCKETS);
@@ -73,7 +79,8 @@ async fn measure(
     let mut sums = Vec::new();
     for edge in 0..=buckets {
         let at = from.saturating_add(step.saturating_mul(edge));
-        let times: BTreeMap<_, _> = partitions.iter().map(|partition| (partition.clone(), at)).collect();
+        let times: BTreeMap<_, _> =
+            partitions.iter().map(|partition| (partition.clone(), at)).collect();
         let mut offsets = ends.clone();
         for (partition, found) in consumer.offsets_for_times(times).await? {
             offsets.entry(partition.partition).and_modify(|end| *end = found.offset.min(*end));
@@ -85,9 +92,14 @@ async fn measure(
     Ok(Some(json!({ "from": from, "step_ms": step, "counts": counts })))
 }
 
-async fn timestamps(app: &App, partitions: &[TopicPartition], spec: OffsetSpec) -> ApiResult<Vec<i64>> {
-    let request =
-        app.admin.list_offsets_with_timestamps(partitions.iter().map(|partition| (partition.clone(), spec)));
+async fn timestamps(
+    app: &App,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+) -> ApiResult<Vec<i64>> {
+    let request = app
+        .admin
+        .list_offsets_with_timestamps(partitions.iter().map(|partition| (partition.clone(), spec)));
     Ok(request
         .timeout(POLL_TIMEOUT)
         .await?

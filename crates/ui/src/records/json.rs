@@ -1,4 +1,5 @@
-//! A record in the format of `milena consume -J`. Values stay strings, so that no digit and no key is lost (behaviour ui_01).
+//! A record in the format of `milena consume -J`. Values stay strings, so that no digit and no key
+//! is lost (behaviour ui_01).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,20 +14,23 @@ use super::fields::FieldPath;
 const ROW_BYTES: usize = 1024;
 const MAX_COLUMNS: usize = 12;
 const CELL_BYTES: usize = 200;
-/// The size that is charged for each header, so that the byte limit also bounds the number of empty headers.
+/// The size that is charged for each header, so that the byte limit also bounds the number of empty
+/// headers.
 const HEADER_OVERHEAD: usize = 16;
 
-/// Cuts the key, the value and the list of headers at `limit` bytes each. Such a record has `"cut":true`.
+/// Cuts the key, the value and the list of headers at `limit` bytes each. Such a record has
+/// `"cut":true`.
 pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limit: usize) -> Value {
     let (mut headers, mut header_bytes) = (Vec::new(), 0);
     for header in record.headers.iter() {
-        // The header that crosses the limit is still included, as the last one. Otherwise a record with a long stack trace would seem to
-        // have no headers.
+        // The header that crosses the limit is still included, as the last one. Otherwise a record
+        // with a long stack trace would seem to have no headers.
         if header_bytes > limit {
             break;
         }
-        header_bytes +=
-            HEADER_OVERHEAD + header.key.as_bytes().len() + header.value.as_deref().map_or(0, <[u8]>::len);
+        header_bytes += HEADER_OVERHEAD
+            + header.key.as_bytes().len()
+            + header.value.as_deref().map_or(0, <[u8]>::len);
         let mut object = json!({});
         put_bytes(&mut object, "key", Some(header.key.as_bytes()), limit);
         put_bytes(&mut object, "value", header.value.as_deref(), limit);
@@ -51,27 +55,37 @@ pub(super) fn record_json(record: &ConsumerRecord, decoder: &RecordDecoder, limi
     object
 }
 
-/// Returns a line of a list. `columns` are paths of fields or `header.NAME`, separated by commas. They are read before the value is cut.
+/// Returns a line of a list. `columns` are paths of fields or `header.NAME`, separated by commas.
+/// They are read before the value is cut.
 pub(super) fn row_line(record: &ConsumerRecord, decoder: &RecordDecoder, columns: &str) -> String {
     let mut object = record_json(record, decoder, ROW_BYTES);
     if !columns.is_empty() {
-        let cells = columns.split(',').take(MAX_COLUMNS).map(|column| cell(record, decoder, column));
+        let cells =
+            columns.split(',').take(MAX_COLUMNS).map(|column| cell(record, decoder, column));
         object["cols"] = cells.collect();
     }
     format!("{object}\n")
 }
 
-/// Returns the start of the first field with this path, or of the last header with this name. Text is in quotes.
+/// Returns the start of the first field with this path, or of the last header with this name. Text
+/// is in quotes.
 fn cell(record: &ConsumerRecord, decoder: &RecordDecoder, column: &str) -> Option<String> {
     // Values often have a field called `header`, which is shown if the record has no such header.
-    if let Some(header) = column.strip_prefix("header.").and_then(|name| record.headers.last(name)) {
+    if let Some(header) = column.strip_prefix("header.").and_then(|name| record.headers.last(name))
+    {
         let value = header.value?;
-        return Some(format!(r#""{}""#, String::from_utf8_lossy(&value[..value.len().min(CELL_BYTES)])));
+        return Some(format!(
+            r#""{}""#,
+            String::from_utf8_lossy(&value[..value.len().min(CELL_BYTES)])
+        ));
     }
     let mut first: Option<&str> = None;
-    decoder.content(record).visit_fields(FieldPath { text: column, ignores_case: false }, &mut |json| {
-        first = first.or(Some(json));
-    });
+    decoder.content(record).visit_fields(
+        FieldPath { text: column, ignores_case: false },
+        &mut |json| {
+            first = first.or(Some(json));
+        },
+    );
     first.map(|json| json[..json.floor_char_boundary(CELL_BYTES)].to_owned())
 }
 

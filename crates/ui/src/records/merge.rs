@@ -1,7 +1,8 @@
 //! [`Merge`]: decides which offsets to read next, and merges the rows of all partitions by time. It does no I/O.
 //!
-//! Kafka reads only forward, so a scan reads blocks, each before the last one. Blocks start with one record and grow. So large values
-//! cost little, and gaps of compaction take few fetches. Rows of one partition always keep the order of their offsets.
+//! Kafka reads only forward, so a scan reads blocks, each before the last one. Blocks start with
+//! one record and grow. So large values cost little, and gaps of compaction take few fetches. Rows
+//! of one partition always keep the order of their offsets.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -35,7 +36,8 @@ pub(super) struct Block {
 }
 
 impl Block {
-    /// Adds the next record. `line` is its row if it matches. The block shrinks so that it has at most `limit` rows.
+    /// Adds the next record. `line` is its row if it matches. The block shrinks so that it has at
+    /// most `limit` rows.
     pub(super) fn add(&mut self, offset: i64, timestamp: i64, bytes: usize, line: Option<String>) {
         self.records += 1;
         self.bytes += bytes;
@@ -110,7 +112,8 @@ impl Merge {
         let blocks = self.due.iter().take(MAX_BLOCKS).map(|(_, id)| {
             let PartitionScan { unread, last_length, last_bytes, .. } = &self.partitions[id];
             let fitting = last_length.saturating_mul(share as i64) / (*last_bytes).max(1) as i64;
-            let length = fitting.min(last_length.saturating_mul(GROWTH)).clamp(1, unread.end - unread.start);
+            let length =
+                fitting.min(last_length.saturating_mul(GROWTH)).clamp(1, unread.end - unread.start);
             let offsets = match self.direction {
                 ReadDirection::Backward => unread.end - length..unread.end,
                 ReadDirection::Forward => unread.start..unread.start + length,
@@ -132,16 +135,19 @@ impl Merge {
         blocks.collect()
     }
 
-    /// Takes a block that was read to its end. The partition has no record from there up to `next_offset`.
+    /// Takes a block that was read to its end. The partition has no record from there up to
+    /// `next_offset`.
     pub(super) fn complete(&mut self, id: i32, block: Block, next_offset: i64) {
         let Some(mut scan) = self.partitions.remove(&id) else { return };
         self.due.remove(&(self.rank(scan.edge_timestamp), id));
         self.held_bytes += block.rows.iter().map(|row| row.line.len()).sum::<usize>();
         scan.edge_timestamp = block.edge_timestamp.or(scan.edge_timestamp);
-        (scan.last_length, scan.last_bytes) = (block.offsets.end - block.offsets.start, block.bytes);
+        (scan.last_length, scan.last_bytes) =
+            (block.offsets.end - block.offsets.start, block.bytes);
         match self.direction {
             ReadDirection::Backward => {
-                (scan.unread.end, scan.rows) = (block.offsets.start, block.rows.into_iter().rev().collect());
+                (scan.unread.end, scan.rows) =
+                    (block.offsets.start, block.rows.into_iter().rev().collect());
             }
             ReadDirection::Forward => (scan.unread.start, scan.rows) = (next_offset, block.rows),
         }
@@ -151,7 +157,11 @@ impl Merge {
     /// Returns the next row, unless an unread record may come before it.
     pub(super) fn pop(&mut self) -> Option<FoundRow> {
         let (rank, _) = self.ready.first()?;
-        if self.due.first().is_some_and(|(unread, _)| unread < rank) { None } else { self.pop_any() }
+        if self.due.first().is_some_and(|(unread, _)| unread < rank) {
+            None
+        } else {
+            self.pop_any()
+        }
     }
 
     /// Returns the next row of those that were found, when the scan has to stop.
@@ -180,7 +190,8 @@ impl Merge {
         self.held_bytes
     }
 
-    /// Returns the time up to which all partitions were searched. `None` before each was read once, and at the end.
+    /// Returns the time up to which all partitions were searched. `None` before each was read once,
+    /// and at the end.
     pub(super) fn reached_timestamp(&self) -> Option<i64> {
         let (_, id) = self.ready.first().into_iter().chain(self.due.first()).min()?;
         let scan = &self.partitions[id];
@@ -189,19 +200,24 @@ impl Merge {
 
     /// Returns the number of offsets behind the [`place`](Self::place).
     pub(super) fn remaining(&self) -> i64 {
-        let lengths =
-            self.place().zip(self.partitions.values()).map(|((_, at), scan)| match self.direction {
-                ReadDirection::Backward => at - scan.unread.start,
-                ReadDirection::Forward => scan.unread.end - at,
-            });
+        let lengths = self.place().zip(self.partitions.values()).map(|((_, at), scan)| match self
+            .direction
+        {
+            ReadDirection::Backward => at - scan.unread.start,
+            ReadDirection::Forward => scan.unread.end - at,
+        });
         sum_offsets(lengths)
     }
 
     /// Returns the offsets from which another scan returns the remaining rows.
     pub(super) fn place(&self) -> impl Iterator<Item = (i32, i64)> {
         self.partitions.iter().map(|(id, scan)| match self.direction {
-            ReadDirection::Backward => (*id, scan.rows.front().map_or(scan.unread.end, |row| row.offset + 1)),
-            ReadDirection::Forward => (*id, scan.rows.front().map_or(scan.unread.start, |row| row.offset)),
+            ReadDirection::Backward => {
+                (*id, scan.rows.front().map_or(scan.unread.end, |row| row.offset + 1))
+            }
+            ReadDirection::Forward => {
+                (*id, scan.rows.front().map_or(scan.unread.start, |row| row.offset))
+            }
         })
     }
 
@@ -227,7 +243,8 @@ mod tests {
 
     const END: i64 = 1_000_000_000;
 
-    /// Reads all pages of logs whose timestamps are their offsets. Returns the even offsets, and the number of rounds.
+    /// Reads all pages of logs whose timestamps are their offsets. Returns the even offsets, and
+    /// the number of rounds.
     fn read_all(logs: &[Vec<i64>], direction: ReadDirection, limit: usize) -> (Vec<i64>, usize) {
         let (mut found, mut rounds) = (Vec::new(), 0);
         let mut merge = Merge::new(direction, limit, (0..logs.len() as i32).map(|id| (id, 0..END)));
@@ -245,8 +262,9 @@ mod tests {
             }
             found.extend(std::iter::from_fn(|| merge.pop()).map(|row| row.offset));
             if merge.is_full() {
-                let unread =
-                    |(id, at)| (id, if direction == ReadDirection::Forward { at..END } else { 0..at });
+                let unread = |(id, at)| {
+                    (id, if direction == ReadDirection::Forward { at..END } else { 0..at })
+                };
                 merge = Merge::new(direction, limit, merge.place().map(unread).collect::<Vec<_>>());
             }
         }
@@ -255,8 +273,10 @@ mod tests {
 
     #[test]
     fn pages_have_each_match_once_and_in_order() {
-        let logs = [(0..500).step_by(3).collect(), (200..260).collect(), Vec::new(), vec![4, 9_000]];
-        let mut even: Vec<i64> = logs.concat().into_iter().filter(|offset| offset % 2 == 0).collect();
+        let logs =
+            [(0..500).step_by(3).collect(), (200..260).collect(), Vec::new(), vec![4, 9_000]];
+        let mut even: Vec<i64> =
+            logs.concat().into_iter().filter(|offset| offset % 2 == 0).collect();
         even.sort_unstable();
         for limit in [1, 7, 50] {
             assert_eq!(read_all(&logs, ReadDirection::Forward, limit).0, even);

@@ -1,7 +1,9 @@
-//! Reads, searches and produces records. Each request has its own consumer, so its fetches end with it.
+//! Reads, searches and produces records. Each request has its own consumer, so its fetches end with
+//! it.
 //!
-//! Start with `scan.rs`, which reads blocks of records within a budget. `merge.rs` decides which blocks, and
-//! `search.rs` which records match. Before that, `decoding.rs` turns records with a schema into JSON.
+//! Start with `scan.rs`, which reads blocks of records within a budget. `merge.rs` decides which
+//! blocks, and `search.rs` which records match. Before that, `decoding.rs` turns records with a
+//! schema into JSON.
 
 mod access;
 mod decimal;

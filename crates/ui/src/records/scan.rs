@@ -1,4 +1,5 @@
-//! Builds a list of records. It reads forward or backward from a position until it has enough rows, or has used its budget.
+//! Builds a list of records. It reads forward or backward from a position until it has enough rows,
+//! or has used its budget.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +30,8 @@ const JSON_LINES: &str = "application/x-ndjson";
 const DEFAULT_ROWS: usize = 50;
 const MAX_ROWS: usize = 200;
 const TIME_BUDGET: Duration = Duration::from_secs(10);
-/// If the time budget runs out after this long without a response, the scan is reported as stopped by unresponsive brokers.
+/// If the time budget runs out after this long without a response, the scan is reported as stopped
+/// by unresponsive brokers.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 const BROWSE_BYTES: usize = 16 << 20;
 const SEARCH_BYTES: usize = 256 << 20;
@@ -64,11 +66,9 @@ pub(crate) async fn list(
         return Err(ApiError::unavailable("no broker answers"));
     }
     let chosen = match params.partition {
-        Some(id) => std::slice::from_ref(
-            topic
-                .partition(id)
-                .ok_or_else(|| ApiError::not_found(&format!("partition {id} in topic {}", topic.name)))?,
-        ),
+        Some(id) => std::slice::from_ref(topic.partition(id).ok_or_else(|| {
+            ApiError::not_found(&format!("partition {id} in topic {}", topic.name))
+        })?),
         None => &topic.partitions[..],
     };
     let [partitions, unavailable] = split_by_availability(&app, chosen).await?;
@@ -150,7 +150,10 @@ impl Scan {
         let unread = offsets.iter().filter_map(|(id, offset)| {
             let (start, end) = (*starts.get(id)?, *ends.get(id)?);
             let offset = (*offset).max(start).min(end);
-            Some((*id, if direction == ReadDirection::Backward { start..offset } else { offset..end }))
+            Some((
+                *id,
+                if direction == ReadDirection::Backward { start..offset } else { offset..end },
+            ))
         });
         let totals = ScanTotals {
             offsets: sum_offsets(unread.clone().map(|(_, range)| range.end - range.start)),
@@ -197,7 +200,8 @@ impl Scan {
         }
         let mut end = self.progress();
         end["reason"] = reason.into();
-        end["first_silent"] = self.totals.silent.iter().take(MAX_NAMED_PARTITIONS).copied().collect();
+        end["first_silent"] =
+            self.totals.silent.iter().take(MAX_NAMED_PARTITIONS).copied().collect();
         end["silent"] = self.totals.silent.len().into();
         end["next"] = self.place().into();
         end["start"] = start.into();
@@ -206,13 +210,15 @@ impl Scan {
 
     /// Returns why the scan must stop before it reads another `planned_bytes`, if it must.
     fn stop_reason(&self, planned_bytes: usize) -> Option<&'static str> {
-        let byte_budget = if self.selection.search.is_empty() { BROWSE_BYTES } else { SEARCH_BYTES };
+        let byte_budget =
+            if self.selection.search.is_empty() { BROWSE_BYTES } else { SEARCH_BYTES };
         let reasons = [
             ("end", self.merge.is_at_end()),
             ("limit", self.merge.is_full()),
             (
                 "bytes",
-                self.totals.bytes + planned_bytes >= byte_budget || self.merge.held_bytes() >= MAX_HELD_BYTES,
+                self.totals.bytes + planned_bytes >= byte_budget
+                    || self.merge.held_bytes() >= MAX_HELD_BYTES,
             ),
             ("registry", self.totals.is_blocked),
             ("silent", !self.totals.silent.is_empty()),
@@ -244,13 +250,15 @@ impl Scan {
         )?;
         while !blocks.is_empty() && self.stop_reason(0).is_none() {
             let polled_at = Instant::now();
-            let Ok(polled) = timeout_at(self.started_at + TIME_BUDGET, self.consumer.poll()).await else {
+            let Ok(polled) = timeout_at(self.started_at + TIME_BUDGET, self.consumer.poll()).await
+            else {
                 if polled_at.elapsed() >= SILENCE_TIMEOUT {
                     self.totals.silent = blocks.into_keys().collect();
                 }
                 break;
             };
-            let records = polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
+            let records =
+                polled?.ok_or_else(|| ApiError::unavailable("the consumer was closed"))?;
             let Some(mut block) = blocks.remove(&records.partition) else { continue };
             let next_offset = self.fill(&mut block, &records).await?;
             if next_offset < block.offsets.end {
@@ -260,7 +268,8 @@ impl Scan {
                 self.totals.records += block.records;
                 self.merge.complete(records.partition, block, next_offset);
             }
-            // A poll is ready at once while records are buffered. Stop must not wait for all of them (behaviour ui_05).
+            // A poll is ready at once while records are buffered. Stop must not wait for all of
+            // them (behaviour ui_05).
             tokio::task::yield_now().await;
         }
         Ok(())
@@ -319,7 +328,8 @@ impl Scan {
             "elapsed_ms": millis(self.started_at.elapsed()),
             "first_unavailable": self.selection.unavailable.iter().take(MAX_NAMED_PARTITIONS).map(|id| id.partition).collect::<Value>(),
             "unavailable": self.selection.unavailable.len(),
-            // Long positions are stored in a bounded cache. Saving one for each line would evict those that are still needed.
+            // Long positions are stored in a bounded cache. Saving one for each line would evict
+            // those that are still needed.
             "next": if self.selection.partitions.len() <= MAX_PROGRESS_PARTITIONS { self.place() } else { None },
         })
     }

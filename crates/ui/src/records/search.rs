@@ -10,7 +10,8 @@ use super::fields::{Content, FieldPath};
 const MAX_TERMS: usize = 32;
 /// The limit for the program of one text, and for its cache (behaviour ui_06).
 const MAX_FINDER_BYTES: usize = 512 << 10;
-/// The operators, each with the comparison results that it accepts. `:` has none, because it searches for a substring.
+/// The operators, each with the comparison results that it accepts. `:` has none, because it
+/// searches for a substring.
 const OPERATORS: [(&str, &[Ordering]); 8] = [
     ("==", &[Equal]),
     ("!=", &[Less, Greater]),
@@ -32,7 +33,8 @@ struct Term {
     text: String,
     ignores_case: bool,
     finder: Regex,
-    /// The term as it was typed. A record without the field can have it as text, such as the key `user:42`.
+    /// The term as it was typed. A record without the field can have it as text, such as the key
+    /// `user:42`.
     typed: Regex,
 }
 
@@ -81,49 +83,56 @@ impl Search {
 impl Term {
     /// Returns the first term, and the text after it.
     fn parse(input: &str, ignores_case: bool) -> Result<(Self, &str), String> {
-        let (is_negated, input) = input.strip_prefix('-').map_or((false, input), |rest| (true, rest));
-        let name_length =
-            input.find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c)).unwrap_or(input.len());
+        let (is_negated, input) =
+            input.strip_prefix('-').map_or((false, input), |rest| (true, rest));
+        let name_length = input
+            .find(|c: char| !c.is_alphanumeric() && !"_-.@$".contains(c))
+            .unwrap_or(input.len());
         let (name, after_name) = input.split_at(name_length);
         // 10:42 and https://example.com are words.
-        let is_name = name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
+        let is_name =
+            name.starts_with(|c: char| !c.is_ascii_digit()) && !after_name.starts_with("://");
         // Pasted JSON, such as `"status": "paid",`.
         let member = input
             .strip_prefix('"')
             .and_then(|rest| rest.split_once("\":"))
             .filter(|(name, _)| !name.contains(['"', '\\']));
-        let (subject, orders, operand) = match OPERATORS
-            .iter()
-            .find(|(sign, _)| is_name && after_name.starts_with(sign))
-        {
-            Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
-            None => match member {
-                Some((_, value)) if value.starts_with(['{', '[']) => (Subject::Anywhere, &[][..], input),
-                Some((name, value)) => (Subject::Field(format!(".{name}")), &[Equal][..], value.trim_start()),
-                None => (Subject::Anywhere, &[][..], input),
-            },
-        };
+        let (subject, orders, operand) =
+            match OPERATORS.iter().find(|(sign, _)| is_name && after_name.starts_with(sign)) {
+                Some((sign, orders)) => (Subject::named(name), *orders, &after_name[sign.len()..]),
+                None => match member {
+                    Some((_, value)) if value.starts_with(['{', '[']) => {
+                        (Subject::Anywhere, &[][..], input)
+                    }
+                    Some((name, value)) => {
+                        (Subject::Field(format!(".{name}")), &[Equal][..], value.trim_start())
+                    }
+                    None => (Subject::Anywhere, &[][..], input),
+                },
+            };
         let is_separator = |c: char| c.is_whitespace() || member.is_some() && ",}".contains(c);
         let (text, rest) = if operand.starts_with('"') {
             let mut strings = serde_json::Deserializer::from_str(operand).into_iter::<String>();
-            let text = strings
-                .next()
-                .and_then(Result::ok)
-                .ok_or(r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#)?;
+            let text = strings.next().and_then(Result::ok).ok_or(
+                r#"a quoted text is not closed: end it with ", and write \" and \\ in it"#,
+            )?;
             (text, &operand[strings.byte_offset()..])
         } else {
-            let (text, rest) = operand.split_at(operand.find(is_separator).unwrap_or(operand.len()));
+            let (text, rest) =
+                operand.split_at(operand.find(is_separator).unwrap_or(operand.len()));
             let is_operator = OPERATORS.iter().any(|(sign, _)| *sign == text);
             if text.is_empty() || is_operator {
                 return Err(
-                    "a term lacks its value: write it without spaces, such as mag>=4.5, or in quotes"
+                    "a term lacks its value: write it without spaces, such as mag>=4.5, or in \
+                     quotes"
                         .to_owned(),
                 );
             }
             if let Some(advice) = foreign_syntax(text, operand.len() < input.len()) {
                 let term = &input[..input.len() - rest.len()];
                 return Err(format!(
-                    "the search does not understand {term}: {advice}. To find these characters, put them in quotes"
+                    "the search does not understand {term}: {advice}. To find these characters, \
+                     put them in quotes"
                 ));
             }
             (text.to_owned(), rest)
@@ -140,7 +149,8 @@ impl Term {
     }
 
     fn is_in(&self, content: Content<'_>) -> bool {
-        let accepts = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.accepts(bytes, self.orders));
+        let accepts =
+            |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.accepts(bytes, self.orders));
         match &self.subject {
             Subject::Anywhere => is_anywhere(&self.finder, content),
             Subject::Key => accepts(content.key),
@@ -183,15 +193,17 @@ impl Term {
         }
     }
 
-    /// A number is compared only with numbers. Other text is compared letter by letter, which sorts ISO dates.
+    /// A number is compared only with numbers. Other text is compared letter by letter, which sorts
+    /// ISO dates.
     fn accepts(&self, bytes: &[u8], orders: &[Ordering]) -> bool {
         if orders.is_empty() {
             return self.finder.is_match(bytes);
         }
         let order = match Decimal::parse(&self.text) {
-            Some(wanted) => {
-                str::from_utf8(bytes).ok().and_then(Decimal::parse).map(|number| number.compare(&wanted))
-            }
+            Some(wanted) => str::from_utf8(bytes)
+                .ok()
+                .and_then(Decimal::parse)
+                .map(|number| number.compare(&wanted)),
             None => Some(match str::from_utf8(bytes) {
                 Ok(text) if self.ignores_case => lower_case(text).cmp(lower_case(&self.text)),
                 _ => bytes.cmp(self.text.as_bytes()),
@@ -201,15 +213,21 @@ impl Term {
     }
 }
 
-/// Returns advice if a text without quotes has a meaning in other searches. Here it would silently find nothing.
+/// Returns advice if a text without quotes has a meaning in other searches. Here it would silently
+/// find nothing.
 fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
-    let is_regex = text.len() > 2 && text.starts_with('/') && (text.ends_with('/') || text.ends_with("/i"));
+    let is_regex =
+        text.len() > 2 && text.starts_with('/') && (text.ends_with('/') || text.ends_with("/i"));
     Some(match text {
-        _ if is_regex || is_after_operator && text.starts_with('~') => "it has no regular expressions",
+        _ if is_regex || is_after_operator && text.starts_with('~') => {
+            "it has no regular expressions"
+        }
         _ if text.starts_with('*') || text.ends_with('*') => {
             "it has no wildcards, and a word also finds a part of a text"
         }
-        _ if is_after_operator && text.starts_with(['<', '>', '=']) => "the operators are : = != < <= > >=",
+        _ if is_after_operator && text.starts_with(['<', '>', '=']) => {
+            "the operators are : = != < <= > >="
+        }
         _ if is_after_operator => return None,
         "OR" | "or" | "||" | "|" => "all terms must match, so search for one after the other",
         "AND" | "&&" => "all terms must match anyway, so leave it out",
@@ -219,7 +237,8 @@ fn foreign_syntax(text: &str, is_after_operator: bool) -> Option<&'static str> {
     })
 }
 
-/// Finds `text`, even if it is written with JSON's escapes. By default, Python writes `é` as `\u00e9`, and .NET as `\u00E9`.
+/// Finds `text`, even if it is written with JSON's escapes. By default, Python writes `é` as
+/// `\u00e9`, and .NET as `\u00E9`.
 fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
     let escaped = |letter: char| -> String {
         letter
@@ -238,7 +257,10 @@ fn text_finder(text: &str, ignores_case: bool) -> Result<Regex, String> {
         format!("(?:{plain}|{})", letters.map(escaped).collect::<Vec<_>>().join("|"))
     });
     let mut builder = RegexBuilder::new(&pattern.collect::<String>());
-    builder.case_insensitive(ignores_case).size_limit(MAX_FINDER_BYTES).dfa_size_limit(MAX_FINDER_BYTES);
+    builder
+        .case_insensitive(ignores_case)
+        .size_limit(MAX_FINDER_BYTES)
+        .dfa_size_limit(MAX_FINDER_BYTES);
     builder.build().map_err(|_| "a term is too long: search for a part of it".to_owned())
 }
 
@@ -285,9 +307,11 @@ mod tests {
         let mut record = ConsumerRecord::new("t", 0, 0);
         record.key = Some(r#"{"Id":"Ab"}"#.into());
         record.value = Some(r#"{"city":"K\u00f6ln","net":"Émile","key":{"Id":"Cd"}}"#.into());
-        let is_found =
-            |search, ignores_case| Search::parse(search, ignores_case).unwrap().matches(Content::of(&record));
-        for search in ["KÖLN", "city:köln", "CITY:Köln", "net=émile", "key:AB", "key.id=ab", ".key.Id=cd"]
+        let is_found = |search, ignores_case| {
+            Search::parse(search, ignores_case).unwrap().matches(Content::of(&record))
+        };
+        for search in
+            ["KÖLN", "city:köln", "CITY:Köln", "net=émile", "key:AB", "key.id=ab", ".key.Id=cd"]
         {
             assert!(is_found(search, true) && !is_found(search, false), "{search}");
         }
@@ -324,8 +348,8 @@ mod tests {
         for search in found.split('|') {
             assert!(matches(search, value), "{search}");
         }
-        for search in
-            "mag>4.5|us -Mill|key:Mill|a.b:7|a.b>17|place=Mill|place>1|header.a:us|ma:4.5".split('|')
+        for search in "mag>4.5|us -Mill|key:Mill|a.b:7|a.b>17|place=Mill|place>1|header.a:us|ma:4.5"
+            .split('|')
         {
             assert!(!matches(search, value), "{search}");
         }
@@ -349,7 +373,11 @@ mod tests {
             ("user:42", "user:42", r#"{"user":1,"a":"user:42"}"#),
             ("level=ERROR msg", "level=ERROR x msg", "level=INFO msg=ERROR"),
             ("value:paid", "is paid", "open"),
-            (r#""status":"paid""#, r#"{"a":{"status":"paid"}}"#, r#"{"status":"unpaid","previous":"paid"}"#),
+            (
+                r#""status":"paid""#,
+                r#"{"a":{"status":"paid"}}"#,
+                r#"{"status":"unpaid","previous":"paid"}"#,
+            ),
             (r#""a": 1, "b": "x"}"#, r#"{"a":1,"b":"x"}"#, r#"{"a":12,"b":"x"}"#),
             (r#""a":[1,2]"#, r#"{"a":[1,2]}"#, r#"{"a":[1,3]}"#),
         ] {
@@ -366,7 +394,8 @@ mod tests {
 
     #[test]
     fn word_is_found_in_escaped_json() {
-        for value in [r#""Köln😀""#, r#""K\u00f6ln\ud83d\ude00""#, r#""K\u00F6ln\uD83D\uDE00""#] {
+        for value in [r#""Köln😀""#, r#""K\u00f6ln\ud83d\ude00""#, r#""K\u00F6ln\uD83D\uDE00""#]
+        {
             assert!(
                 matches("Köln😀", value) && !matches("-Köln", value) && !matches("Käln", value),
                 "{value}"

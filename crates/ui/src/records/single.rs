@@ -58,18 +58,25 @@ pub(crate) async fn value(
     let mut part = value.slice(range.offset.min(value.len())..);
     part.truncate(range.length.unwrap_or(usize::MAX));
     // A browser must never show these bytes as a page (behaviour ui_29).
-    Ok(([("content-disposition", "attachment")], send_in_parts("application/octet-stream", part, permit))
+    Ok((
+        [("content-disposition", "attachment")],
+        send_in_parts("application/octet-stream", part, permit),
+    )
         .into_response())
 }
 
 /// Holds the permit as long as the bytes, so that clients which do not read cannot fill the memory.
-fn send_in_parts(content_type: &'static str, body: Bytes, permit: OwnedSemaphorePermit) -> Response {
+fn send_in_parts(
+    content_type: &'static str,
+    body: Bytes,
+    permit: OwnedSemaphorePermit,
+) -> Response {
     let length = [("content-length", body.len().to_string())];
     let response = stream(content_type, move |out| async move {
         let _permit = permit;
         for part in body.chunks(PART_BYTES) {
-            // Copy each part. A slice would keep the whole body in memory. After a timeout, the client sees from the length that bytes are
-            // missing.
+            // Copy each part. A slice would keep the whole body in memory. After a timeout, the
+            // client sees from the length that bytes are missing.
             if out.send(Bytes::copy_from_slice(part)).await.is_err() {
                 break;
             }
@@ -82,7 +89,8 @@ fn send_in_parts(content_type: &'static str, body: Bytes, permit: OwnedSemaphore
 async fn read(app: &App, Path((topic, id, offset)): RecordPath) -> ApiResult<ConsumerRecord> {
     let missing = || {
         ApiError::not_found(&format!(
-            "record at offset {offset} of {topic}-{id}: it was deleted, was never written, or is a transaction marker"
+            "record at offset {offset} of {topic}-{id}: it was deleted, was never written, or is \
+             a transaction marker"
         ))
     };
     find_topic(app, &topic).await?.partition(id).ok_or_else(missing)?;
@@ -104,7 +112,9 @@ pub(crate) async fn first_record(
 ) -> ApiResult<Option<ConsumerRecord>> {
     read_from(consumer, [(partition.clone(), StartAt::Offset(offsets.start))])?;
     let silent = |_| {
-        ApiError::unavailable(format!("the leader of {partition} has not answered for {FETCH_TIMEOUT:?}"))
+        ApiError::unavailable(format!(
+            "the leader of {partition} has not answered for {FETCH_TIMEOUT:?}"
+        ))
     };
     while let Some(records) = timeout(FETCH_TIMEOUT, consumer.poll()).await.map_err(silent)?? {
         let first = records.iter().next().transpose()?;
@@ -146,12 +156,18 @@ enum TextEncoding {
     Base64,
 }
 
-fn decode(what: &str, text: Option<String>, encoding: Option<TextEncoding>) -> ApiResult<Option<Vec<u8>>> {
+fn decode(
+    what: &str,
+    text: Option<String>,
+    encoding: Option<TextEncoding>,
+) -> ApiResult<Option<Vec<u8>>> {
     let bytes = text.map(|text| match encoding {
         None => Ok(text.into_bytes()),
         Some(TextEncoding::Base64) => STANDARD.decode(text),
     });
-    bytes.transpose().map_err(|error| ApiError::invalid(format!("{what} is not valid base64: {error}")))
+    bytes
+        .transpose()
+        .map_err(|error| ApiError::invalid(format!("{what} is not valid base64: {error}")))
 }
 
 pub(crate) async fn produce(
@@ -171,7 +187,8 @@ pub(crate) async fn produce(
     ] {
         if let (Some(json), Some(schema)) = (bytes, schema) {
             *json = schema.encode(&app, what, json).await?;
-            // Remove a copied schema id header. It would take precedence over the new id, which readers would then mistake for data.
+            // Remove a copied schema id header. It would take precedence over the new id, which
+            // readers would then mistake for data.
             new.headers.retain(|header| header.key != id_header);
         }
     }
@@ -182,10 +199,11 @@ pub(crate) async fn produce(
     let headers: Vec<_> =
         decoded.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
     let mut record = Record::to(&topic).headers(&headers);
-    (record.key, record.value, record.partition) = (key.as_deref(), value.as_deref(), new.partition);
+    (record.key, record.value, record.partition) =
+        (key.as_deref(), value.as_deref(), new.partition);
     let producer = shared_producer(&app)?;
-    // A missing permission can fail a producer permanently. The next record gets a new one, because the user may have been granted it by
-    // then.
+    // A missing permission can fail a producer permanently. The next record gets a new one, because
+    // the user may have been granted it by then.
     let discard_producer = |_: &milena::Error| drop(app.records.producer.lock().take());
     let delivery = producer.send(record).await.inspect_err(discard_producer)?;
     let sent_at = Instant::now();

@@ -4,4 +4,6 @@ mod lookup;
 mod routes;
 
 pub(crate) use lookup::find_topic;
-pub(crate) use routes::{add_partitions, create, delete, empty, get, list, partition_rows, partitions};
+pub(crate) use routes::{
+    add_partitions, create, delete, empty, get, list, partition_rows, partitions,
+};

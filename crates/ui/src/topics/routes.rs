@@ -50,7 +50,8 @@ pub(crate) async fn list(
     Query(params): Query<TopicParams>,
     Query(paging): Query<Paging>,
 ) -> Json<Value> {
-    let latest = Some(app.cluster.latest()).filter(|cluster| params.cached && cluster.metadata.is_some());
+    let latest =
+        Some(app.cluster.latest()).filter(|cluster| params.cached && cluster.metadata.is_some());
     let cluster = match latest {
         Some(cluster) => cluster,
         None => app.cluster.current().await,
@@ -82,7 +83,8 @@ pub(crate) async fn list(
         refresh_figures(&app, &infos).await;
     }
     let mut list = paging.to_json(topics.len(), shown.iter().map(|topic| row(&app, topic)));
-    list["partitions"] = topics.iter().map(|topic| topic.info.partitions.len()).sum::<usize>().into();
+    list["partitions"] =
+        topics.iter().map(|topic| topic.info.partitions.len()).sum::<usize>().into();
     list["hidden"] = hidden.into();
     list["problems"] = problems.into();
     Json(list)
@@ -135,7 +137,11 @@ pub(crate) async fn partitions(
 }
 
 /// Returns a page of partitions with their offsets, those with problems first.
-pub(crate) async fn partition_rows(app: &App, mut partitions: Vec<&PartitionInfo>, paging: &Paging) -> Value {
+pub(crate) async fn partition_rows(
+    app: &App,
+    mut partitions: Vec<&PartitionInfo>,
+    paging: &Paging,
+) -> Value {
     partitions.sort_by_key(|partition| Reverse(severity(partition)));
     let shown = paging.select(&partitions, MAX_PARTITION_ROWS);
     let led = if app.cluster.latest().outage.is_none() {
@@ -238,7 +244,9 @@ pub(crate) async fn empty(
     let mut errors = results.into_iter().filter_map(|(_, result)| result.err());
     let Some(first) = errors.next() else { return Ok(Json(json!({ "ok": true }))) };
     let message = if first.code() == Some(ErrorCode::POLICY_VIOLATION) {
-        format!("topic {name} cannot be emptied, because its cleanup.policy lacks `delete`: {first}")
+        format!(
+            "topic {name} cannot be emptied, because its cleanup.policy lacks `delete`: {first}"
+        )
     } else {
         format!(
             "{} of {} partitions may still have their records: {first}",
@@ -249,8 +257,8 @@ pub(crate) async fn empty(
     Err(ApiError::from(first).with_message(message))
 }
 
-/// Waits until the metadata shows a change, so that the page does not show the old state again. Kafka's brokers learn of a change only
-/// after the controller has answered.
+/// Waits until the metadata shows a change, so that the page does not show the old state again.
+/// Kafka's brokers learn of a change only after the controller has answered.
 async fn wait_for_partitions(app: &App, topic: &str, is_expected: impl Fn(usize) -> bool) {
     for _ in 0..MAX_POLLS_AFTER_CHANGE {
         let cluster = app.cluster.refresh().await;

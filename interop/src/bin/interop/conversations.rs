@@ -1,5 +1,6 @@
-//! `cargo run -p milena-interop -- conversations`: sends generated conversations to a real Kafka and to the embedded cluster, and reports
-//! where their responses differ. See docs/dev/conversations.md.
+//! `cargo run -p milena-interop -- conversations`: sends generated conversations to a real Kafka
+//! and to the embedded cluster, and reports where their responses differ. See
+//! docs/dev/conversations.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -8,10 +9,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use milena_interop::conversations::{
-    Conversation, Difference, KnownDifferences, PAUSES, Stories, Target, Transcript, in_parallel, play,
+    Conversation, Difference, KnownDifferences, PAUSES, Stories, Target, Transcript, in_parallel,
+    play,
 };
 
-/// A few conversations that cannot be played fail the run only after its report. More mean that a cluster is down.
+/// A few conversations that cannot be played fail the run only after its report. More mean that a
+/// cluster is down.
 const MAX_FAILURES: usize = 10;
 
 #[derive(Parser)]
@@ -23,7 +26,8 @@ struct Options {
     /// The number of conversations.
     #[arg(long, default_value_t = 2_000)]
     count: u32,
-    /// The most boundary values, invalid values and wrong orders in one conversation. More of them find rare differences sooner.
+    /// The most boundary values, invalid values and wrong orders in one conversation. More of them
+    /// find rare differences sooner.
     #[arg(long, default_value_t = 3)]
     twists: u32,
     /// 1 or 3.
@@ -71,10 +75,12 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let mut recorded = Vec::new();
     let conversations = if let Some(path) = &options.from {
         recorded = Transcript::parse_all(
-            &std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?,
+            &std::fs::read_to_string(path)
+                .with_context(|| format!("cannot read {}", path.display()))?,
         )?;
         let all = recorded.iter().map(|transcript| transcript.conversation.clone());
-        all.filter(|one| one.brokers == options.brokers && one.family.contains(&options.family)).collect()
+        all.filter(|one| one.brokers == options.brokers && one.family.contains(&options.family))
+            .collect()
     } else {
         generate(&options)?
     };
@@ -85,15 +91,16 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
         recorded,
     };
     let failures = AtomicUsize::new(0);
-    let outcomes = in_parallel(&comparison.milena, &conversations, |conversation| {
-        match comparison.judge(conversation) {
-            Err(error) if failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES => {
-                eprintln!("{error:?}\n");
-                Ok(None)
+    let outcomes =
+        in_parallel(&comparison.milena, &conversations, |conversation| {
+            match comparison.judge(conversation) {
+                Err(error) if failures.fetch_add(1, Ordering::Relaxed) < MAX_FAILURES => {
+                    eprintln!("{error:?}\n");
+                    Ok(None)
+                }
+                outcome => outcome.map(Some),
             }
-            outcome => outcome.map(Some),
-        }
-    })?;
+        })?;
     let outcomes = Vec::from_iter(outcomes.into_iter().flatten());
     let judged = Vec::from_iter(outcomes.iter().filter(|outcome| !outcome.is_noise));
     if let Some(path) = &options.save {
@@ -102,7 +109,11 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
             Vec::from_iter(judged.iter().map(|outcome| outcome.kafka.to_string())).join("\n"),
         )?;
     }
-    comparison.print_examples(&judged, options.examples, !options.no_shrinking && !options.offline)?;
+    comparison.print_examples(
+        &judged,
+        options.examples,
+        !options.no_shrinking && !options.offline,
+    )?;
     print_figures(&outcomes);
     ensure!(
         outcomes.len() == conversations.len(),
@@ -112,7 +123,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let unlisted = judged.iter().filter(|outcome| outcome.has_unlisted_error_code()).count();
     ensure!(
         unlisted == 0,
-        "{unlisted} conversations have a difference in error codes that differences.txt does not list"
+        "{unlisted} conversations have a difference in error codes that differences.txt does not \
+         list"
     );
     Ok(())
 }
@@ -128,7 +140,8 @@ fn generate(options: &Options) -> Result<Vec<Conversation>> {
     }
     let requests: usize = conversations.iter().map(|conversation| conversation.steps.len()).sum();
     println!(
-        "# {} conversations with {requests} requests; {twisted} have a boundary value, an invalid value or a wrong order\n",
+        "# {} conversations with {requests} requests; {twisted} have a boundary value, an invalid \
+         value or a wrong order\n",
         options.count
     );
     Ok(conversations)
@@ -149,7 +162,8 @@ impl Outcome {
 }
 
 impl Comparison {
-    /// Plays a conversation on both clusters. A difference counts only if it remains with longer pauses, and Kafka repeats its answers.
+    /// Plays a conversation on both clusters. A difference counts only if it remains with longer
+    /// pauses, and Kafka repeats its answers.
     fn judge(&self, conversation: &Conversation) -> Result<Outcome> {
         let first = self.attempt(conversation, 0)?;
         if first.unlisted().next().is_none() && first.has_equal_error_codes() {
@@ -159,8 +173,10 @@ impl Comparison {
         if !second.has_equal_error_codes() && second.kafka != first.kafka {
             let third = self.attempt(conversation, 2)?;
             let of_kafka = self.known.compare(&second.kafka, &third.kafka);
-            second =
-                Outcome { is_noise: of_kafka.iter().any(|difference| difference.is_in_error_codes), ..third };
+            second = Outcome {
+                is_noise: of_kafka.iter().any(|difference| difference.is_in_error_codes),
+                ..third
+            };
         }
         Ok(second)
     }
@@ -175,7 +191,8 @@ impl Comparison {
                 .context("not recorded")?
                 .clone(),
         };
-        let milena = play(&self.milena, conversation, PAUSES[number]).context("on the embedded cluster")?;
+        let milena =
+            play(&self.milena, conversation, PAUSES[number]).context("on the embedded cluster")?;
         Ok(Outcome { differences: self.known.compare(&kafka, &milena), kafka, is_noise: false })
     }
 
@@ -199,7 +216,8 @@ impl Comparison {
         Ok(if remains(&shrunk) { shrunk } else { outcome.clone() })
     }
 
-    /// Prints up to `limit` conversations for each kind of unlisted difference, in the form of `recorded.txt`.
+    /// Prints up to `limit` conversations for each kind of unlisted difference, in the form of
+    /// `recorded.txt`.
     fn print_examples(&self, outcomes: &[&Outcome], limit: usize, must_shrink: bool) -> Result<()> {
         let mut by_kind = BTreeMap::<_, Vec<_>>::new();
         for outcome in outcomes {
@@ -216,9 +234,12 @@ impl Comparison {
             shortest.extend(cases.iter().take(limit).map(|case| (*case, cases.len())));
         }
         let examples = in_parallel(&self.milena, &shortest, |&((outcome, difference), count)| {
-            let example = if must_shrink { self.shrink(outcome, difference)? } else { outcome.clone() };
-            let Difference { kind, step, response, .. } =
-                example.unlisted().find(|found| found.kind == difference.kind).unwrap_or(difference);
+            let example =
+                if must_shrink { self.shrink(outcome, difference)? } else { outcome.clone() };
+            let Difference { kind, step, response, .. } = example
+                .unlisted()
+                .find(|found| found.kind == difference.kind)
+                .unwrap_or(difference);
             Ok(format!(
                 "# {kind} ({count} times)\n{}# Milena's response {}: {response}\n",
                 example.kafka,
@@ -233,23 +254,27 @@ impl Comparison {
 fn print_figures(outcomes: &[Outcome]) {
     let mut listed = BTreeMap::<_, usize>::new();
     for outcome in outcomes.iter().filter(|outcome| !outcome.is_noise) {
-        for name in
-            BTreeSet::from_iter(outcome.differences.iter().flat_map(|difference| &difference.listed_as))
-        {
+        for name in BTreeSet::from_iter(
+            outcome.differences.iter().flat_map(|difference| &difference.listed_as),
+        ) {
             *listed.entry(name).or_default() += 1;
         }
     }
     listed.iter().for_each(|(name, count)| println!("# listed in {count} conversations: {name}"));
     println!(
-        "\n| family | conversations | Kafka differs from itself | equal error codes | unlisted error codes | all fields equal |"
+        "\n| family | conversations | Kafka differs from itself | equal error codes | unlisted \
+         error codes | all fields equal |"
     );
     println!("|---|---|---|---|---|---|");
-    let families = BTreeSet::from_iter(outcomes.iter().map(|outcome| &*outcome.kafka.conversation.family));
+    let families =
+        BTreeSet::from_iter(outcomes.iter().map(|outcome| &*outcome.kafka.conversation.family));
     for family in families.into_iter().chain(["all"]) {
-        let of_family =
-            outcomes.iter().filter(|outcome| family == "all" || outcome.kafka.conversation.family == family);
+        let of_family = outcomes
+            .iter()
+            .filter(|outcome| family == "all" || outcome.kafka.conversation.family == family);
         let (noise, judged): (Vec<_>, Vec<_>) = of_family.partition(|outcome| outcome.is_noise);
-        let count = |counts: fn(&Outcome) -> bool| judged.iter().filter(|outcome| counts(outcome)).count();
+        let count =
+            |counts: fn(&Outcome) -> bool| judged.iter().filter(|outcome| counts(outcome)).count();
         let percent = |counts| 100.0 * count(counts) as f64 / judged.len() as f64;
         println!(
             "| {family} | {} | {} | {:.1} % | {} | {:.1} % |",

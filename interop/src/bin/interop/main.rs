@@ -1,4 +1,5 @@
-//! Tests that take minutes, and tools for manual tests: `cargo run -p milena-interop -- SUBCOMMAND`. Each module describes its arguments.
+//! Tests that take minutes, and tools for manual tests:
+//! `cargo run -p milena-interop -- SUBCOMMAND`. Each module describes its arguments.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the command prints its results")]
 
@@ -27,7 +28,8 @@ fn main() -> Result<()> {
         ["real-kafka", arguments @ ..] => real_kafka::run(arguments),
         ["share-group", arguments @ ..] => share_group::run(arguments),
         _ => bail!(
-            "name a subcommand: check-records, conversations, doctor, exactly-once, hard-worlds, mixed-group, real-kafka or share-group"
+            "name a subcommand: check-records, conversations, doctor, exactly-once, hard-worlds, \
+             mixed-group, real-kafka or share-group"
         ),
     }
 }

@@ -1,5 +1,6 @@
-//! `cargo run -p milena-interop -- real-kafka [N] [key=value …]`: runs a real Apache Kafka with N brokers for manual tests. Prints
-//! the bootstrap list, and stops at the end of the input (Ctrl-D, Ctrl-C).
+//! `cargo run -p milena-interop -- real-kafka [N] [key=value
+//! …]`: runs a real Apache Kafka with N brokers for manual tests. Prints the bootstrap list, and
+//! stops at the end of the input (Ctrl-D, Ctrl-C).
 
 use std::io::{Read as _, Write as _};
 
@@ -17,7 +18,8 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
         };
     }
     let kafka = builder.start()?;
-    writeln!(std::io::stdout(), "{}", kafka.bootstrap()).context("cannot print the bootstrap list")?;
+    writeln!(std::io::stdout(), "{}", kafka.bootstrap())
+        .context("cannot print the bootstrap list")?;
     std::io::stdin().read_to_end(&mut Vec::new()).context("cannot read the input")?;
     Ok(())
 }

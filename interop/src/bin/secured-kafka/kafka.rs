@@ -24,14 +24,19 @@ pub(crate) fn start(version: &str) -> Result<RealKafka> {
     let allowed_urls = format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={jwks}");
     let mut builder = RealKafka::builder()
         .version(version)
-        .jvm(&["-Xmx512m", "-XX:TieredStopAtLevel=1", "-Djava.security.krb5.conf=krb5.conf", &allowed_urls])
+        .jvm(&[
+            "-Xmx512m",
+            "-XX:TieredStopAtLevel=1",
+            "-Djava.security.krb5.conf=krb5.conf",
+            &allowed_urls,
+        ])
         .listener("SSL", "SSL")
         .listener("MUTUAL", "SSL")
         .listener("EXPIRED", "SSL");
     let scram = format!("{PACKAGE}.scram.ScramLoginModule required;");
     let plain = format!("{PACKAGE}.plain.PlainLoginModule required user_ada=right;");
-    let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab=kafka \
-                    principal=\"kafka/localhost@MILENA.TEST\";";
+    let kerberos = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+        storeKey=true keyTab=kafka principal=\"kafka/localhost@MILENA.TEST\";";
     for (name, protocol, mechanism, module) in [
         ("OPEN", "SASL_PLAINTEXT", "PLAIN", plain.as_str()),
         ("PLAIN", "SASL_SSL", "PLAIN", &plain),
@@ -75,10 +80,14 @@ pub(crate) fn start(version: &str) -> Result<RealKafka> {
     let kafka = builder.start()?;
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
         let line = format!(
-            "--bootstrap-server {} --alter --user ada --add-config {mechanism}=[password={PASSWORD}]",
+            "--bootstrap-server {} --alter --user ada --add-config \
+             {mechanism}=[password={PASSWORD}]",
             kafka.bootstrap()
         );
-        tools::output("org.apache.kafka.tools.ConfigCommand", &line.split(' ').collect::<Vec<_>>())?;
+        tools::output(
+            "org.apache.kafka.tools.ConfigCommand",
+            &line.split(' ').collect::<Vec<_>>(),
+        )?;
     }
     Ok(kafka)
 }
@@ -94,8 +103,10 @@ pub(crate) fn delegation_token(kafka: &RealKafka) -> Result<(String, String)> {
         "--bootstrap-server {} --command-config login --create --max-life-time-period -1",
         kafka.bootstrap_of("OPEN")
     );
-    let table =
-        tools::output("org.apache.kafka.tools.DelegationTokenCommand", &line.split(' ').collect::<Vec<_>>())?;
+    let table = tools::output(
+        "org.apache.kafka.tools.DelegationTokenCommand",
+        &line.split(' ').collect::<Vec<_>>(),
+    )?;
     let mut row = table
         .lines()
         .rfind(|line| line.contains("User:ada"))
@@ -107,7 +118,8 @@ pub(crate) fn delegation_token(kafka: &RealKafka) -> Result<(String, String)> {
 
 fn write_certificates() -> Result<()> {
     let (ca, other_ca) = (CertificateAuthority::new()?, CertificateAuthority::new()?);
-    let write = |name, issued: IssuedCertificate| fs::write(name, issued.certificate + issued.key.expose());
+    let write =
+        |name, issued: IssuedCertificate| fs::write(name, issued.certificate + issued.key.expose());
     let past = SystemTime::UNIX_EPOCH..SystemTime::now() - Duration::from_secs(3600);
     fs::write("ca.pem", ca.certificate())?;
     fs::write("other-ca.pem", other_ca.certificate())?;
@@ -122,14 +134,17 @@ fn write_tokens() -> Result<()> {
     let key = |name| anyhow::Ok(signing_key(Pem::parse(&fs::read(name)?)?.private_key(None)?)?);
     let trusted = key("client.pem")?;
     let public_key = trusted.public_key().context("no public key")?;
-    let [x, y] = [64, 32]
-        .map(|from_end| BASE64_URL_SAFE_NO_PAD.encode(&public_key[public_key.len() - from_end..][..32]));
+    let [x, y] = [64, 32].map(|from_end| {
+        BASE64_URL_SAFE_NO_PAD.encode(&public_key[public_key.len() - from_end..][..32])
+    });
     fs::write(
         "jwks",
-        json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": "1", "x": x, "y": y }] }).to_string(),
+        json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": "1", "x": x, "y": y }] })
+            .to_string(),
     )?;
     let now = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-    let claims = json!({ "sub": "ada", "aud": "kafka", "iss": "milena", "iat": now, "exp": now + 3600 });
+    let claims =
+        json!({ "sub": "ada", "aud": "kafka", "iss": "milena", "iat": now, "exp": now + 3600 });
     for (name, key) in [("token", &trusted), ("forged", &key("stranger.pem")?)] {
         fs::write(name, jwt::sign(&json!({ "alg": "ES256", "kid": "1" }), &claims, &**key)?)?;
     }

@@ -8,16 +8,18 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use milena_interop::Program;
 
-/// Starts the KDC. Writes krb5.conf, the ticket cache `tickets`, and the keytabs `kafka`, `ada` and `outdated` into `folder`.
+/// Starts the KDC. Writes krb5.conf, the ticket cache `tickets`, and the keytabs `kafka`, `ada` and
+/// `outdated` into `folder`.
 pub(crate) fn start(folder: &Path) -> Result<Program> {
     let (address, home) = (TcpListener::bind("127.0.0.1:0")?.local_addr()?, folder.display());
     let conf = folder.join("krb5.conf");
     fs::write(
         &conf,
         format!(
-            "[libdefaults]\ndefault_realm = MILENA.TEST\n[realms]\nMILENA.TEST = {{\nkdc = {address}\nkdc_listen = {address}\n\
-             kdc_tcp_listen = {address}\ndatabase_name = {home}/principals\nkey_stash_file = {home}/stash\n}}\n\
-             [logging]\nkdc = FILE:/dev/stdout\n"
+            "[libdefaults]\ndefault_realm = MILENA.TEST\n[realms]\nMILENA.TEST = {{\nkdc = \
+             {address}\nkdc_listen = {address}\nkdc_tcp_listen = {address}\ndatabase_name = \
+             {home}/principals\nkey_stash_file = {home}/stash\n}}\n[logging]\nkdc = \
+             FILE:/dev/stdout\n"
         ),
     )?;
     let command = |line: &str| {
@@ -31,10 +33,15 @@ pub(crate) fn start(folder: &Path) -> Result<Program> {
     };
     let run = |line: &str| {
         let output = command(line).output()?;
-        ensure!(output.status.success(), "`{line}` failed: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "`{line}` failed: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(())
     };
-    run("kdb5_util create -s -P master").context("install krb5-kdc, krb5-admin-server and krb5-user")?;
+    run("kdb5_util create -s -P master")
+        .context("install krb5-kdc, krb5-admin-server and krb5-user")?;
     run("kadmin.local addprinc -randkey kafka/localhost")?;
     run("kadmin.local addprinc -randkey +requires_preauth ada")?;
     run("kadmin.local ktadd -k kafka kafka/localhost")?;

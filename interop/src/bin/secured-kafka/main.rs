@@ -1,5 +1,6 @@
-//! `cargo run -p milena-interop --features secured-kafka --bin secured-kafka -- [VERSION …]`: the client with TLS and each SASL
-//! mechanism against a real Apache Kafka and an MIT KDC. Needs Debian's krb5-kdc, krb5-admin-server and krb5-user.
+//! `cargo run -p milena-interop --features secured-kafka --bin secured-kafka -- [VERSION
+//! …]`: the client with TLS and each SASL mechanism against a real Apache Kafka and an MIT KDC.
+//! Needs Debian's krb5-kdc, krb5-admin-server and krb5-user.
 
 #![allow(clippy::print_stdout, reason = "the results are the output")]
 
@@ -38,7 +39,8 @@ fn main() -> Result<()> {
     let _kdc = kdc::start(folder.path())?;
     for version in versions {
         println!("Apache Kafka {version}");
-        // Kerberos is configured by the environment, which a process cannot safely change for itself.
+        // Kerberos is configured by the environment, which a process cannot safely change for
+        // itself.
         let environment =
             [("KRB5_CONFIG", "krb5.conf"), ("KRB5CCNAME", "FILE:tickets"), ("LC_ALL", "C.UTF-8")];
         let status = Command::new(env::current_exe()?)
@@ -63,9 +65,11 @@ fn cases(kafka: &RealKafka) -> Result<Vec<Case>> {
     let ada = || Sasl::plain("ada", "right");
     let (id, hmac) = kafka::delegation_token(kafka)?;
     let delegated = format!(
-        "{PACKAGE}.scram.ScramLoginModule required username='{id}' password='{hmac}' tokenauth=true;"
+        "{PACKAGE}.scram.ScramLoginModule required username='{id}' password='{hmac}' \
+         tokenauth=true;"
     );
-    let keytab = "Krb5LoginModule required useKeyTab=true storeKey=true keyTab=ada principal='ada@MILENA.TEST' serviceName=kafka;";
+    let keytab = "Krb5LoginModule required useKeyTab=true storeKey=true keyTab=ada \
+        principal='ada@MILENA.TEST' serviceName=kafka;";
     let by_address = ClientConfig::new(kafka.bootstrap_of("SSL").replace("localhost", "127.0.0.1"));
     Ok(vec![
         ("tls-1.3", tls("SSL"), None),
@@ -75,18 +79,34 @@ fn cases(kafka: &RealKafka) -> Result<Vec<Case>> {
         ("plain", tls("PLAIN").sasl(ada()), None),
         ("scram-256", tls("SCRAM256").sasl(Sasl::scram_sha_256("ada", PASSWORD)), None),
         ("scram-512", tls("SCRAM512").sasl(Sasl::scram_sha_512("ada", PASSWORD)), None),
-        ("delegation-token", named("SCRAM256", "SCRAM-SHA-256").set("sasl.jaas.config", &delegated), None),
+        (
+            "delegation-token",
+            named("SCRAM256", "SCRAM-SHA-256").set("sasl.jaas.config", &delegated),
+            None,
+        ),
         ("oauthbearer", token("file:token"), None),
         ("gssapi-keytab", named("GSSAPI", "GSSAPI").set("sasl.jaas.config", keytab), None),
         ("gssapi-cache", tls("GSSAPI").sasl(Sasl::gssapi("kafka")), None),
-        ("other-ca", plaintext("SSL").tls(Tls::new().ca_file("other-ca.pem")), Some("no trusted CA")),
+        (
+            "other-ca",
+            plaintext("SSL").tls(Tls::new().ca_file("other-ca.pem")),
+            Some("no trusted CA"),
+        ),
         ("other-name", by_address.tls(ca()), Some("`127.0.0.1` does not match")),
         ("expired-broker", tls("EXPIRED"), Some("expired at")),
         ("no-certificate", tls("MUTUAL"), Some("requires a client certificate")),
-        ("no-certificate-1.2", tls("MUTUAL").set("ssl.protocol", "TLSv1.2"), Some("client certificate")),
+        (
+            "no-certificate-1.2",
+            tls("MUTUAL").set("ssl.protocol", "TLSv1.2"),
+            Some("client certificate"),
+        ),
         ("other-certificate", mutual("stranger.pem"), Some("client certificate")),
         ("expired-certificate", mutual("expired.pem"), Some("client certificate")),
-        ("wrong-plain", tls("PLAIN").sasl(Sasl::plain("ada", "wrong")), Some("Invalid username or password")),
+        (
+            "wrong-plain",
+            tls("PLAIN").sasl(Sasl::plain("ada", "wrong")),
+            Some("Invalid username or password"),
+        ),
         (
             "wrong-scram-256",
             tls("SCRAM256").sasl(Sasl::scram_sha_256("ada", "wrong")),
@@ -97,7 +117,11 @@ fn cases(kafka: &RealKafka) -> Result<Vec<Case>> {
             tls("SCRAM512").sasl(Sasl::scram_sha_512("ada", "wrong")),
             Some("invalid credentials"),
         ),
-        ("name-not-ascii", tls("SCRAM512").sasl(Sasl::scram_sha_512("žofie", "wrong")), Some("not ASCII")),
+        (
+            "name-not-ascii",
+            tls("SCRAM512").sasl(Sasl::scram_sha_512("žofie", "wrong")),
+            Some("not ASCII"),
+        ),
         ("forged-token", token("file:forged"), Some("status `invalid_token`")),
         (
             "outdated-keytab",
@@ -107,7 +131,11 @@ fn cases(kafka: &RealKafka) -> Result<Vec<Case>> {
         ("unknown-service", tls("GSSAPI").sasl(Sasl::gssapi("other")), Some("KDC error 7")),
         ("other-mechanism", tls("SCRAM512").sasl(ada()), Some("offers only [SCRAM-SHA-512]")),
         ("needless-login", tls("SSL").sasl(ada()), Some("security.protocol=SSL")),
-        ("needless-tls", ClientConfig::new(kafka.bootstrap()).tls(ca()), Some("security.protocol=PLAINTEXT")),
+        (
+            "needless-tls",
+            ClientConfig::new(kafka.bootstrap()).tls(ca()),
+            Some("security.protocol=PLAINTEXT"),
+        ),
         ("missing-tls", plaintext("SSL"), Some("security.protocol=SSL")),
         ("missing-login", plaintext("OPEN"), Some("security.protocol=SASL_PLAINTEXT")),
         ("missing-login-tls", tls("PLAIN"), Some("security.protocol=SASL_SSL")),
@@ -134,7 +162,8 @@ async fn use_cluster(config: &ClientConfig, topic: &str) -> Result<String> {
     let admin = Admin::new(config)?;
     admin.create_topic(NewTopic::new(topic).partitions(1)).await?;
     let producer = Producer::builder(config).build()?;
-    let mut consumer = Consumer::builder(config).group(topic).set("auto.offset.reset", "earliest").build()?;
+    let mut consumer =
+        Consumer::builder(config).group(topic).set("auto.offset.reset", "earliest").build()?;
     consumer.subscribe([topic])?;
     let value = |number: u32| format!("{number:03}").repeat(10_000);
     let produce = async {
@@ -149,14 +178,20 @@ async fn use_cluster(config: &ClientConfig, topic: &str) -> Result<String> {
         let mut stream = consumer.stream();
         for number in 0..200 {
             let record = stream.next().await.context("the consumer has closed")??;
-            ensure!(record.value.as_deref() == Some(value(number).as_bytes()), "record {number} is wrong");
+            ensure!(
+                record.value.as_deref() == Some(value(number).as_bytes()),
+                "record {number} is wrong"
+            );
         }
         Ok(())
     };
     tokio::try_join!(produce, consume)?;
     consumer.commit().await?;
     consumer.close(LIMIT).await?;
-    ensure!(admin.list_topics().await?.iter().any(|found| *found.name == *topic), "the topic is not listed");
+    ensure!(
+        admin.list_topics().await?.iter().any(|found| *found.name == *topic),
+        "the topic is not listed"
+    );
     let refreshes = producer.metadata().take_refreshes();
     let was_disconnected = refreshes
         .iter()
@@ -182,7 +217,10 @@ async fn expect_refusal(config: &ClientConfig, expected: &str) -> Result<String>
     for error in [checked.err(), listed.err(), sent.err(), polled.err()] {
         let error = error.context("a call has succeeded")?;
         text = error.to_string();
-        ensure!(error.kind() == ErrorKind::NotAuthenticated && text.contains(expected), "{error:?}");
+        ensure!(
+            error.kind() == ErrorKind::NotAuthenticated && text.contains(expected),
+            "{error:?}"
+        );
     }
     Ok(format!("{} ms: {text}", started.elapsed().as_millis()))
 }

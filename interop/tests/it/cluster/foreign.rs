@@ -62,7 +62,8 @@ async fn survives_broker_failures(client: Client) -> Result<()> {
 async fn kcat_works_while_brokers_are_killed() -> Result<()> {
     let cluster = cluster_with(TOPIC).await?;
     let bootstrap = cluster.bootstrap();
-    let produce = ["-b", &bootstrap, "-P", "-t", TOPIC, "-X", "acks=all", "-X", "enable.idempotence=true"];
+    let produce =
+        ["-b", &bootstrap, "-P", "-t", TOPIC, "-X", "acks=all", "-X", "enable.idempotence=true"];
     let Some(producer) = tools::start_kcat(&produce)? else { return Ok(()) };
     producer.write(&lines(0..NUMBERS / 2));
     wait_for_records(&bootstrap, TOPIC, NUMBERS / 4).await?;
@@ -85,17 +86,19 @@ async fn kcat_works_while_brokers_are_killed() -> Result<()> {
     Ok(())
 }
 
-/// Reads all records while the coordinator of the group is killed, and the records that are produced after that.
+/// Reads all records while the coordinator of the group is killed, and the records that are
+/// produced after that.
 async fn consume_while_coordinator_is_killed(
     cluster: &EmbeddedCluster,
     consumer: &mut Program,
 ) -> Result<()> {
     let mut consumed = BTreeSet::new();
-    let read = |consumer: &mut Program, consumed: &mut BTreeSet<((i32, i64), usize)>| -> Result<()> {
-        let line = waiting(|| consumer.next_line())?.with_context(|| consumer.tail())?;
-        consumed.insert(placed(&line, "consumed")?);
-        Ok(())
-    };
+    let read =
+        |consumer: &mut Program, consumed: &mut BTreeSet<((i32, i64), usize)>| -> Result<()> {
+            let line = waiting(|| consumer.next_line())?.with_context(|| consumer.tail())?;
+            consumed.insert(placed(&line, "consumed")?);
+            Ok(())
+        };
     while consumed.len() < NUMBERS / 4 {
         read(consumer, &mut consumed)?;
     }

@@ -69,10 +69,20 @@ async fn verifiable_programs_work_while_brokers_are_killed() -> Result<()> {
     let config = config.path().to_str().context("the path is not UTF-8")?;
     let arguments = ["--bootstrap-server", &bootstrap, "--topic", TOPIC];
     let count = NUMBERS.to_string();
-    let produce =
-        ["--max-messages", &count, "--throughput", "1500", "--acks", "-1", "--command-config", config];
-    let mut producer =
-        tools::start("org.apache.kafka.tools.VerifiableProducer", &[&arguments[..], &produce].concat())?;
+    let produce = [
+        "--max-messages",
+        &count,
+        "--throughput",
+        "1500",
+        "--acks",
+        "-1",
+        "--command-config",
+        config,
+    ];
+    let mut producer = tools::start(
+        "org.apache.kafka.tools.VerifiableProducer",
+        &[&arguments[..], &produce].concat(),
+    )?;
     let mut acknowledged = Placed::new();
     while acknowledged.len() < NUMBERS / 4 {
         let line = waiting(|| producer.next_line())?.with_context(|| producer.tail())?;
@@ -91,7 +101,10 @@ async fn verifiable_programs_work_while_brokers_are_killed() -> Result<()> {
 }
 
 /// The group reads all records while its coordinator is killed, and commits to the new coordinator.
-async fn consume_verifiably(cluster: &milena_broker::EmbeddedCluster, arguments: &[&str]) -> Result<()> {
+async fn consume_verifiably(
+    cluster: &milena_broker::EmbeddedCluster,
+    arguments: &[&str],
+) -> Result<()> {
     let group = "verified";
     let consume = ["--group-id", group, "--reset-policy", "earliest", "--verbose"];
     let class = "org.apache.kafka.tools.VerifiableConsumer";
@@ -120,7 +133,10 @@ async fn consume_verifiably(cluster: &milena_broker::EmbeddedCluster, arguments:
             kill_coordinator(cluster, group).await?;
             send_to_each(&cluster.bootstrap(), TOPIC, NUMBERS).await?;
             let after = crate::support::read_topic(&cluster.bootstrap(), TOPIC).await?;
-            ends = after.iter().map(|(partition, records)| (i64::from(*partition), end(records))).collect();
+            ends = after
+                .iter()
+                .map(|(partition, records)| (i64::from(*partition), end(records)))
+                .collect();
         }
     }
     assert_eq!(numbers, (0..=NUMBERS).collect());
@@ -131,7 +147,8 @@ fn end(records: &[milena::ConsumerRecord]) -> i64 {
     records.last().map_or(0, |last| last.offset + 1)
 }
 
-/// The acknowledgement in this line, if there is one. An error if the producer has given up on a record.
+/// The acknowledgement in this line, if there is one. An error if the producer has given up on a
+/// record.
 fn acked(line: &str) -> Result<Option<((i32, i64), usize)>> {
     let event: Value = serde_json::from_str(line).with_context(|| line.to_owned())?;
     match event["name"].as_str() {

@@ -1,4 +1,5 @@
-//! Kafka's own programs and clients of other projects with an embedded cluster of three brokers, some of which are killed.
+//! Kafka's own programs and clients of other projects with an embedded cluster of three brokers,
+//! some of which are killed.
 
 mod foreign;
 mod java;

@@ -22,8 +22,10 @@ struct SecuredCluster {
 impl SecuredCluster {
     async fn start() -> Result<Self> {
         let folder = tempfile::tempdir()?;
-        let builder =
-            EmbeddedCluster::builder().secured().data_dir(folder.path()).session_timeout(tools::TOOL_TIMEOUT);
+        let builder = EmbeddedCluster::builder()
+            .secured()
+            .data_dir(folder.path())
+            .session_timeout(tools::TOOL_TIMEOUT);
         let cluster = builder
             .configure(|config| config.groups.initial_rebalance_delay = Default::default())
             .start()
@@ -84,8 +86,11 @@ async fn security_42_kafka_configs_manages_users() -> Result<()> {
         tools::output("org.apache.kafka.tools.ConfigCommand", &arguments)
     };
     let tls = Tls::new().ca_pem(secured.cluster.ca_pem().context("no CA")?);
-    let ada = ClientConfig::new(&secured.bootstrap).tls(tls).sasl(Sasl::scram_sha_512("ada", "secret"));
-    configs("--alter --entity-name ada --add-config SCRAM-SHA-512=[iterations=8192,password=secret]")?;
+    let ada =
+        ClientConfig::new(&secured.bootstrap).tls(tls).sasl(Sasl::scram_sha_512("ada", "secret"));
+    configs(
+        "--alter --entity-name ada --add-config SCRAM-SHA-512=[iterations=8192,password=secret]",
+    )?;
     ada.check().await?;
     let described = configs("--describe")?;
     ensure!(described.contains("'ada' are SCRAM-SHA-512=iterations=8192"), "{described}");
@@ -103,7 +108,8 @@ async fn security_35_kcat_logs_in() -> Result<()> {
     );
     for mechanism in MECHANISMS {
         let line = format!(
-            "-b {} -t t -p 0 -m 60 -Xsecurity.protocol=SASL_SSL -Xsasl.username=client -Xsasl.mechanism={mechanism}",
+            "-b {} -t t -p 0 -m 60 -Xsecurity.protocol=SASL_SSL -Xsasl.username=client \
+             -Xsasl.mechanism={mechanism}",
             secured.bootstrap
         );
         let kcat = |mode: &str, input: &str| {
@@ -133,9 +139,12 @@ async fn security_35_franz_go_kafka_python_and_kafkajs_log_in() -> Result<()> {
             client.start_with(arguments, &login)
         };
         for mechanism in MECHANISMS {
-            let Some(producer) = start(mechanism, &["produce", &secured.bootstrap, "t"])? else { continue };
+            let Some(producer) = start(mechanism, &["produce", &secured.bootstrap, "t"])? else {
+                continue;
+            };
             producer.write(&lines(0..3));
-            let acknowledged = producer.finish().with_context(|| format!("{client:?} with {mechanism}"))?;
+            let acknowledged =
+                producer.finish().with_context(|| format!("{client:?} with {mechanism}"))?;
             ensure!(
                 acknowledged.iter().filter(|line| placed(line, "acked").is_ok()).count() == 3,
                 "{client:?}: {acknowledged:?}"

@@ -43,12 +43,16 @@ async fn produce(bootstrap: &str, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Runs the replica verification, which never ends by itself. Waits for the first report with all partitions.
+/// Runs the replica verification, which never ends by itself. Waits for the first report with all
+/// partitions.
 fn replicas_agree(bootstrap: &str) -> Result<()> {
-    let arguments = ["--broker-list", bootstrap, "--topics-include", "t", "--report-interval-ms", "500"];
+    let arguments =
+        ["--broker-list", bootstrap, "--topics-include", "t", "--report-interval-ms", "500"];
     let more = ["--time", "-2"];
-    let mut program =
-        tools::start("org.apache.kafka.tools.ReplicaVerificationTool", &[&arguments[..], &more].concat())?;
+    let mut program = tools::start(
+        "org.apache.kafka.tools.ReplicaVerificationTool",
+        &[&arguments[..], &more].concat(),
+    )?;
     program.wait_for(|line| {
         line.contains("max lag is 0 for partition") && line.contains("at offset 1000 among 3")
     })?;
@@ -67,7 +71,8 @@ fn segments(folder: &TempDir) -> Result<()> {
         ensure!(files.len() > 1, "the log has only one segment: {files:?}");
         let files: Vec<&Path> = files.iter().map(PathBuf::as_path).collect();
         let dump = tools::dump_log_segments(&files)?;
-        let payloads = dump.lines().filter_map(|line| Some(line.split_once(" payload: ")?.1.to_owned()));
+        let payloads =
+            dump.lines().filter_map(|line| Some(line.split_once(" payload: ")?.1.to_owned()));
         dumps.push(payloads.collect::<Vec<_>>());
     }
     assert_eq!(dumps[0].len(), 1_000);

@@ -18,8 +18,14 @@ async fn console_programs_of_kafka_produce_and_consume() -> Result<()> {
     }
     let bootstrap = broker.bootstrap();
     // The producer's metadata request creates the topic.
-    tools::console_producer(&bootstrap, "quakes", &with_keys, &["--reader-property", "parse.key=true"])?;
-    let more = ["--partition", "0", "--offset", "earliest", "--formatter-property", "print.key=true"];
+    tools::console_producer(
+        &bootstrap,
+        "quakes",
+        &with_keys,
+        &["--reader-property", "parse.key=true"],
+    )?;
+    let more =
+        ["--partition", "0", "--offset", "earliest", "--formatter-property", "print.key=true"];
     let read = tools::console_consumer(&bootstrap, "quakes", text.lines().count(), &more)?;
     assert!(read == with_keys, "the consumed records differ from the produced ones");
     let from_the_end = ["--partition", "0", "--offset", "1706"];

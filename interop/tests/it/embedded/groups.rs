@@ -33,7 +33,8 @@ async fn console_consumer_continues_at_the_committed_offsets() -> Result<()> {
     let mut committed = 0;
     for line in described.lines().filter(|line| line.starts_with("java ")) {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let (current, end) = (fields.get(3).context("no current offset")?, fields.get(4).context("no end")?);
+        let (current, end) =
+            (fields.get(3).context("no current offset")?, fields.get(4).context("no end")?);
         assert_eq!((current, fields.get(5)), (end, Some(&"0")), "{described}");
         committed += current.parse::<usize>().with_context(|| described.clone())?;
     }
@@ -46,7 +47,8 @@ async fn console_consumer_continues_at_the_committed_offsets() -> Result<()> {
     Ok(())
 }
 
-/// `DumpLogSegments` reads members and offsets from the log, and the console consumer's formatters read them from the topic.
+/// `DumpLogSegments` reads members and offsets from the log, and the console consumer's formatters
+/// read them from the topic.
 #[tokio::test(flavor = "multi_thread")]
 async fn coordinator_41_kafkas_tools_read_our_records() -> Result<()> {
     let Some((broker, folder)) = broker_for_kafkas_programs().await? else { return Ok(()) };
@@ -55,7 +57,8 @@ async fn coordinator_41_kafkas_tools_read_our_records() -> Result<()> {
     produce(&bootstrap, 0..30).await?;
     tools::console_consumer(&bootstrap, TOPIC, 30, &["--group", "java"])?;
     // The group's partition begins with its members, and an offset of each partition.
-    for (formatter, lines) in [("OffsetsMessageFormatter", 3), ("GroupMetadataMessageFormatter", 1)] {
+    for (formatter, lines) in [("OffsetsMessageFormatter", 3), ("GroupMetadataMessageFormatter", 1)]
+    {
         let formatter = format!("org.apache.kafka.tools.consumer.{formatter}");
         let more = ["--partition", "4", "--offset", "earliest", "--formatter", &formatter];
         let read = tools::console_consumer(&bootstrap, OFFSETS_TOPIC, 4, &more)?;
@@ -64,7 +67,10 @@ async fn coordinator_41_kafkas_tools_read_our_records() -> Result<()> {
     broker.shutdown().await?;
     let dump = dump_offsets_topic(folder.path())?;
     assert!(dump.contains(r#""type":"1","data":{"group":"java","topic":"shared""#), "{dump}");
-    assert!(dump.contains(r#""protocolType":"consumer","generation":1,"protocol":"range""#), "{dump}");
+    assert!(
+        dump.contains(r#""protocolType":"consumer","generation":1,"protocol":"range""#),
+        "{dump}"
+    );
     assert!(dump.contains(r#""clientHost":"/127.0.0.1""#), "{dump}");
     Ok(())
 }
@@ -85,8 +91,11 @@ async fn coordinator_41_kafkas_tools_work_with_a_consumer_group() -> Result<()> 
     let more = ["--group-id", "java", "--group-protocol", "consumer", "--reset-policy", "earliest"];
     let mut member =
         tools::start("org.apache.kafka.tools.VerifiableConsumer", &[&topic[..], &more].concat())?;
-    member.wait_for(|line| line.contains("offsets_committed") && line.contains(r#""success":true"#))?;
-    let described = groups(&bootstrap, &["--describe", "--group", "java", "--members", "--verbose"])?;
+    member.wait_for(|line| {
+        line.contains("offsets_committed") && line.contains(r#""success":true"#)
+    })?;
+    let described =
+        groups(&bootstrap, &["--describe", "--group", "java", "--members", "--verbose"])?;
     assert_eq!(described.matches("shared:0,1,2").count(), 2, "current and target: {described}");
     member.terminate()?;
 
@@ -98,7 +107,8 @@ async fn coordinator_41_kafkas_tools_work_with_a_consumer_group() -> Result<()> 
     let read = tools::console_consumer(&bootstrap, TOPIC, 3, &more)?;
     assert_eq!(read.lines().map(str::to_owned).collect::<BTreeSet<_>>(), values(27..30));
     let more = ["--num-records", "30", "--timeout", "120000", "--hide-header"];
-    let report = tools::output("org.apache.kafka.tools.ConsumerPerformance", &[&topic[..], &more].concat())?;
+    let report =
+        tools::output("org.apache.kafka.tools.ConsumerPerformance", &[&topic[..], &more].concat())?;
     assert_eq!(report.split(", ").nth(4), Some("30"), "{report}");
 
     let mut by_pattern = Consumer::builder(&bootstrap)
@@ -131,7 +141,10 @@ fn dump_offsets_topic(data: &Path) -> Result<String> {
     for partition in 0..6 {
         let files = super::segments::files(data, &format!("{OFFSETS_TOPIC}-{partition}"))?;
         logs.extend(
-            files.iter().map(|file| file.display().to_string()).filter(|file| file.ends_with(".log")),
+            files
+                .iter()
+                .map(|file| file.display().to_string())
+                .filter(|file| file.ends_with(".log")),
         );
     }
     let dump = tools::output(
@@ -177,5 +190,6 @@ fn values(numbers: Range<usize>) -> BTreeSet<String> {
 
 fn groups(bootstrap: &str, arguments: &[&str]) -> Result<String> {
     let arguments = [&["--bootstrap-server", bootstrap], arguments].concat();
-    tools::run("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &arguments, b"")?.text()
+    tools::run("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand", &arguments, b"")?
+        .text()
 }

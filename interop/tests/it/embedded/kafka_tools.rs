@@ -17,7 +17,8 @@ impl KafkaTools {
         Ok(Self { java: tools::start(SOURCE, &[&bootstrap])?, bootstrap })
     }
 
-    /// Runs a command, and checks that its output contains the texts. Returns the output, with single spaces between all words.
+    /// Runs a command, and checks that its output contains the texts. Returns the output, with
+    /// single spaces between all words.
     pub(crate) fn run(&mut self, command: &str, expected: &[&str]) -> Result<String> {
         self.java.write(&format!("{command}\n"));
         let mut words = Vec::new();

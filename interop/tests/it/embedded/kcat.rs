@@ -16,10 +16,12 @@ async fn kcat_lists_produces_and_consumes_with_all_codecs() -> Result<()> {
     for (number, codec) in CODECS.iter().enumerate() {
         let headers = ["-H", "a=1", "-H", &format!("codec={codec}"), "-H", "a=2"];
         let produce = ["-P", "-t", "cats", "-p", "1", "-z", codec, "-Z", "-K", ":"];
-        // A key and a value, a null value, a null key, and enough similar records for a good compression.
+        // A key and a value, a null value, a null key, and enough similar records for a good
+        // compression.
         let more: String = (0..500).map(|number| format!("k{number}:{codec} {number}\n")).collect();
         let lines = format!("key:value\ntombstone:\n:no key\n{more}");
-        let Some(_) = kcat(&bootstrap, &[&produce[..], &headers].concat(), lines.as_bytes())? else {
+        let Some(_) = kcat(&bootstrap, &[&produce[..], &headers].concat(), lines.as_bytes())?
+        else {
             return Ok(());
         };
         let of = |offset: usize| number * 503 + offset;
@@ -29,7 +31,8 @@ async fn kcat_lists_produces_and_consumes_with_all_codecs() -> Result<()> {
         wanted += &format!("{} -1 NULL 6 no key {all}\n", of(2));
         for number in 0..500 {
             let (key, value) = (format!("k{number}"), format!("{codec} {number}"));
-            wanted += &format!("{} {} {key} {} {value} {all}\n", of(3 + number), key.len(), value.len());
+            wanted +=
+                &format!("{} {} {key} {} {value} {all}\n", of(3 + number), key.len(), value.len());
         }
     }
     let consume = ["-C", "-t", "cats", "-o", "beginning", "-e", "-q", "-Z"];
@@ -42,9 +45,11 @@ async fn kcat_lists_produces_and_consumes_with_all_codecs() -> Result<()> {
 
     let listed = kcat(&bootstrap, &["-L"], b"")?.unwrap_or_default();
     let brokers = format!("broker 1 at {bootstrap} (controller)");
-    for wanted in
-        [&*brokers, "topic \"cats\" with 2 partitions:", "partition 1, leader 1, replicas: 1, isrs: 1"]
-    {
+    for wanted in [
+        &*brokers,
+        "topic \"cats\" with 2 partitions:",
+        "partition 1, leader 1, replicas: 1, isrs: 1",
+    ] {
         ensure!(listed.contains(wanted), "no {wanted} in {listed}");
     }
     let end = kcat(&bootstrap, &["-Q", "-t", "cats:1:-1"], b"")?.unwrap_or_default();

@@ -51,7 +51,9 @@ async fn coordinator_41_kafka_and_milena_load_each_others_groups() -> Result<()>
     swap_offsets_topic(folder.path(), &kafka.log_dir(1))?;
     kafka.start(1)?;
     let broker = start_broker(folder.path()).await?;
-    for (bootstrap, groups) in [(kafka.bootstrap(), our_groups), (broker.bootstrap(), kafkas_groups)] {
+    for (bootstrap, groups) in
+        [(kafka.bootstrap(), our_groups), (broker.bootstrap(), kafkas_groups)]
+    {
         // Kafka lists no groups before it has begun to load them, but this call waits.
         Admin::new(&bootstrap)?.list_group_offsets(["any"]).timeout(LIMIT).await?.all()?;
         assert_eq!(read_groups(&bootstrap).await?, groups);
@@ -66,16 +68,21 @@ async fn start_broker(data: &Path) -> Result<Broker> {
     Ok(Broker::start(config).await?)
 }
 
-/// Creates a classic group, a KIP-848 group and an empty one. The first two had the other protocol before. Returns their members.
+/// Creates a classic group, a KIP-848 group and an empty one. The first two had the other protocol
+/// before. Returns their members.
 async fn create_groups(bootstrap: &str, prefix: &str) -> Result<Vec<GroupConsumer>> {
-    let (classic, consumer) = (("session.timeout.ms", SESSION_TIMEOUT_MS), ("group.protocol", "consumer"));
+    let (classic, consumer) =
+        (("session.timeout.ms", SESSION_TIMEOUT_MS), ("group.protocol", "consumer"));
     produce(bootstrap, 0..30).await?;
     let join = async |name: &str, (key, value): (&str, &str)| {
-        let builder = Consumer::builder(bootstrap).group(format!("{prefix}-{name}")).set(key, value);
-        let mut member = builder.auto_commit(false).auto_offset_reset(OffsetReset::Earliest).build()?;
+        let builder =
+            Consumer::builder(bootstrap).group(format!("{prefix}-{name}")).set(key, value);
+        let mut member =
+            builder.auto_commit(false).auto_offset_reset(OffsetReset::Earliest).build()?;
         member.subscribe([TOPIC])?;
         timeout(LIMIT, member.poll()).await??;
-        let offsets = (0..3).map(|number| (TopicPartition::new(TOPIC, number), i64::from(number) + 1));
+        let offsets =
+            (0..3).map(|number| (TopicPartition::new(TOPIC, number), i64::from(number) + 1));
         member.control().commit_offsets(offsets).await?;
         anyhow::Ok(member)
     };
@@ -105,7 +112,8 @@ async fn read_groups(bootstrap: &str) -> Result<GroupsWithOffsets> {
     Ok(groups.into_iter().zip(admin.list_group_offsets(&ids).await?.all()?).collect())
 }
 
-/// Writes the state of a new broker that has Kafka's topics. Offsets, assignments and `partition.metadata` refer to topics by id.
+/// Writes the state of a new broker that has Kafka's topics. Offsets, assignments and
+/// `partition.metadata` refer to topics by id.
 async fn copy_topic_ids(kafka: &str, data: &Path) -> Result<()> {
     let mut topics = serde_json::Map::new();
     for topic in Admin::new(kafka)?.describe_topics([TOPIC, OFFSETS_TOPIC]).await?.all()? {
@@ -127,6 +135,7 @@ fn swap_offsets_topic(ours: &Path, kafkas: &Path) -> Result<()> {
     for (from, to) in [(ours, &*aside), (&kafkas, ours), (&aside, &kafkas)] {
         std::fs::rename(from, to)?;
     }
-    // Kafka was killed, so its index files are not complete. Without this file, the embedded broker recovers the log.
+    // Kafka was killed, so its index files are not complete. Without this file, the embedded broker
+    // recovers the log.
     Ok(std::fs::remove_file(ours.with_file_name(".kafka_cleanshutdown"))?)
 }

@@ -43,9 +43,12 @@ text 40403"#;
 
 #[test]
 fn schema_server_01_franz_go_uses_each_endpoint() -> Result<()> {
-    let mut broker = start_milena(&["broker", "--memory", "--port", "0", "--schema-registry", "0"])?;
+    let mut broker =
+        start_milena(&["broker", "--memory", "--port", "0", "--schema-registry", "0"])?;
     let url = broker.wait_for(|line| line.starts_with("http://")).context("no URL")?;
-    let Some(client) = Client::FranzGo.start(&["registry", &url, "numbers"])? else { return Ok(()) };
+    let Some(client) = Client::FranzGo.start(&["registry", &url, "numbers"])? else {
+        return Ok(());
+    };
     assert_eq!(client.finish()?, EXPECTED.lines().collect::<Vec<_>>());
     Ok(())
 }

@@ -29,17 +29,26 @@ async fn dump_log_segments_reads_segments_of_all_codecs() -> Result<()> {
     let broker = Broker::start(config).await?;
     for codec in CODECS {
         let lines: String = lines(codec).map(|line| line + "\n").collect();
-        tools::console_producer(&broker.bootstrap(), "dumped", &lines, &["--compression-codec", codec])?;
+        tools::console_producer(
+            &broker.bootstrap(),
+            "dumped",
+            &lines,
+            &["--compression-codec", codec],
+        )?;
     }
     broker.shutdown().await?;
 
     let files = files(folder.path(), "dumped-0")?;
     let with = |extension: &str| -> Vec<&Path> {
-        let files = files.iter().filter(|file| file.extension().is_some_and(|found| found == extension));
+        let files =
+            files.iter().filter(|file| file.extension().is_some_and(|found| found == extension));
         files.map(PathBuf::as_path).collect()
     };
     let (logs, mut indexes, times) = (with("log"), with("index"), with("timeindex"));
-    ensure!(logs.len() > 2 && indexes.len() == logs.len() && times.len() == logs.len(), "{files:?}");
+    ensure!(
+        logs.len() > 2 && indexes.len() == logs.len() && times.len() == logs.len(),
+        "{files:?}"
+    );
     let dump = tools::dump_log_segments(&[&logs[..], &indexes, &times].concat())?;
     let payloads = dump.lines().filter_map(|line| Some(line.split_once(" payload: ")?.1));
     let wanted = CODECS.iter().flat_map(|codec| lines(codec));
@@ -63,7 +72,8 @@ async fn log_36_kafka_reads_compacted_segments() -> Result<()> {
     let broker = Broker::start(config).await?;
     let bootstrap = broker.bootstrap();
     let set = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
-    let configs = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")].map(set).to_vec();
+    let configs =
+        [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.01")].map(set).to_vec();
     create_topic(&bootstrap, NewTopic::new("cleaned").configs(configs)).await?;
     let mut last = BTreeMap::new();
     for (number, codec) in CODECS.iter().enumerate() {
@@ -92,9 +102,12 @@ async fn log_36_kafka_reads_compacted_segments() -> Result<()> {
             }
         }
     };
-    let read = tokio::time::timeout(LIMIT, compacted).await.context("the log was not compacted")??;
-    // The cleaner may have removed more records since. Kafka's consumer must skip the batches without records.
-    let more = ["--partition", "0", "--offset", "earliest", "--formatter-property", "print.offset=true"];
+    let read =
+        tokio::time::timeout(LIMIT, compacted).await.context("the log was not compacted")??;
+    // The cleaner may have removed more records since. Kafka's consumer must skip the batches
+    // without records.
+    let more =
+        ["--partition", "0", "--offset", "earliest", "--formatter-property", "print.offset=true"];
     let java = tools::console_consumer(&bootstrap, "cleaned", KEYED, &more)?;
     assert_eq!(java.lines().count(), KEYED);
     broker.shutdown().await?;
@@ -102,7 +115,10 @@ async fn log_36_kafka_reads_compacted_segments() -> Result<()> {
     let mut found = BTreeMap::new();
     for record in &read {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-        found.insert(record.key.as_ref().map(text).context("no key")?, record.value.as_ref().map(text));
+        found.insert(
+            record.key.as_ref().map(text).context("no key")?,
+            record.value.as_ref().map(text),
+        );
     }
     ensure!(found == last, "the last values differ from the produced ones");
     let files = files(folder.path(), "cleaned-0")?;

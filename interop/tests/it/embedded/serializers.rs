@@ -1,6 +1,7 @@
 //! Records go from Confluent's serializers for Python to ours, and back.
 //!
-//! With `KARAPACE_URL`, the test uses that registry, and only ids in the prefix. `schema-registry/run.py serve-karapace` starts one.
+//! With `KARAPACE_URL`, the test uses that registry, and only ids in the prefix.
+//! `schema-registry/run.py serve-karapace` starts one.
 
 use std::collections::BTreeMap;
 
@@ -118,23 +119,35 @@ fn record_of(line: &str) -> Result<ConsumerRecord> {
     let mut record = ConsumerRecord::new(format, 0, 0);
     record.value = Some(bytes(value)?.into());
     if !header.is_empty() {
-        record.headers = Headers::default().with(&[Header::new("__value_schema_id", &bytes(header)?)]);
+        record.headers =
+            Headers::default().with(&[Header::new("__value_schema_id", &bytes(header)?)]);
     }
     Ok(record)
 }
 
-async fn line_of<T: Sync>(format: Format, serializer: &impl Serializer<T>, value: &T) -> Result<String> {
+async fn line_of<T: Sync>(
+    format: Format,
+    serializer: &impl Serializer<T>,
+    value: &T,
+) -> Result<String> {
     let topic = format!("rust-{format}");
-    let record = serializer.serialize_record(milena::Record::to(&topic), Part::Value, value).await?;
+    let record =
+        serializer.serialize_record(milena::Record::to(&topic), Part::Value, value).await?;
     let header = record.headers.last("__value_schema_id").and_then(|header| header.value);
-    Ok(format!("{format} {} {}\n", hex(&header.unwrap_or_default()), hex(&record.value.unwrap_or_default())))
+    Ok(format!(
+        "{format} {} {}\n",
+        hex(&header.unwrap_or_default()),
+        hex(&record.value.unwrap_or_default())
+    ))
 }
 
 async fn check_round_trip(url: &str, place: &str) -> Result<()> {
-    let Some(mut python) = block_in_place(|| Client::ConfluentSerializers.start(&[url, place]))? else {
+    let Some(mut python) = block_in_place(|| Client::ConfluentSerializers.start(&[url, place]))?
+    else {
         return Ok(());
     };
-    let mut next = || record_of(&block_in_place(|| python.next_line())?.with_context(|| python.tail())?);
+    let mut next =
+        || record_of(&block_in_place(|| python.next_line())?.with_context(|| python.tail())?);
     let [avro, json, protobuf] = [next()?, next()?, next()?];
     assert_eq!(avro.headers.is_empty(), place == "prefix");
     let registry = SchemaRegistry::from_settings([
@@ -162,8 +175,10 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
 
     let plain = json!({"at": "2030-01-31T12:00:00Z", "payments": [null, 1i64 << 40, city]});
     assert_eq!(JsonDeserializer::new(&registry).value::<Value>(&json).await?, plain);
-    let writer =
-        JsonSerializer::new(&registry, registry.version("python-JSON-value", Version::Latest).await?.schema)?;
+    let writer = JsonSerializer::new(
+        &registry,
+        registry.version("python-JSON-value", Version::Latest).await?.schema,
+    )?;
     python.write(&line_of(Format::Json, &writer, &plain).await?);
     assert!(
         line_of(Format::Json, &writer, &json!({"payments": [{}]})).await.is_err(),
@@ -172,11 +187,19 @@ async fn check_round_trip(url: &str, place: &str) -> Result<()> {
 
     let protobuf_json = json!({"@type": MESSAGE, "at": "1970-01-01T00:01:00.000005Z", "places": [city], "cash": -(1i64 << 40)});
     let at = Some(Timestamp { seconds: 60, nanos: 5_000 });
-    let order = ProtobufOrder { at, places: vec![city], payment: Some(ProtobufPayment::Cash(-(1 << 40))) };
-    assert_eq!(ProtobufDeserializer::new(&registry, MESSAGE).value::<ProtobufOrder>(&protobuf).await?, order);
-    let parsed =
-        ParsedSchema::parse(Format::Protobuf, ORDER_PROTO, &[("place.proto".into(), PLACE_PROTO.into())])?;
-    let writer = ProtobufSerializer::new(&registry, registry.register_imports(&parsed).await?, MESSAGE)?;
+    let order =
+        ProtobufOrder { at, places: vec![city], payment: Some(ProtobufPayment::Cash(-(1 << 40))) };
+    assert_eq!(
+        ProtobufDeserializer::new(&registry, MESSAGE).value::<ProtobufOrder>(&protobuf).await?,
+        order
+    );
+    let parsed = ParsedSchema::parse(
+        Format::Protobuf,
+        ORDER_PROTO,
+        &[("place.proto".into(), PLACE_PROTO.into())],
+    )?;
+    let writer =
+        ProtobufSerializer::new(&registry, registry.register_imports(&parsed).await?, MESSAGE)?;
     python.write(&line_of(Format::Protobuf, &writer, &order).await?);
 
     for (record, expected) in [(avro, avro_json), (json, plain), (protobuf, protobuf_json)] {

@@ -1,4 +1,5 @@
-//! `kafka-console-share-consumer`, `kafka-share-groups` and `DumpLogSegments` with an embedded broker.
+//! `kafka-console-share-consumer`, `kafka-share-groups` and `DumpLogSegments` with an embedded
+//! broker.
 
 use std::time::Duration;
 
@@ -18,14 +19,19 @@ impl KafkaTools {
     }
 
     fn share_groups(&mut self, arguments: &str, expected: &[&str]) -> Result<String> {
-        self.on_broker(&format!("consumer.group.ShareGroupCommand --timeout 120000 {arguments}"), expected)
+        self.on_broker(
+            &format!("consumer.group.ShareGroupCommand --timeout 120000 {arguments}"),
+            expected,
+        )
     }
 
     /// Also waits until the consumer has left, because its close has a timeout.
     async fn share_consume(&mut self, arguments: &str, expected: &str) -> Result<()> {
-        let command = "consumer.ConsoleShareConsumer --topic t --group queue --max-messages 1 --formatter-property print.delivery=true";
+        let command = "consumer.ConsoleShareConsumer --topic t --group queue --max-messages 1 \
+            --formatter-property print.delivery=true";
         self.on_broker(&format!("{command} {arguments}"), &[expected])?;
-        let (admin, mut ticks) = (Admin::new(&self.bootstrap)?, interval(Duration::from_millis(20)));
+        let (admin, mut ticks) =
+            (Admin::new(&self.bootstrap)?, interval(Duration::from_millis(20)));
         let emptied = async {
             while admin.describe_share_groups(["queue"]).await?.one()?.state != GroupState::Empty {
                 ticks.tick().await;
@@ -50,8 +56,10 @@ async fn share_30_kafkas_tools_work() -> Result<()> {
     create_topic(&broker.bootstrap(), NewTopic::new("t").partitions(1)).await?;
     let mut tools = KafkaTools::start(broker.bootstrap())?;
     let settings = "share.auto.offset.reset=earliest,share.isolation.level=read_committed,errors.deadletterqueue.topic.name=dlq.t";
-    tools
-        .on_broker(&format!("ConfigCommand --alter --group queue --add-config {settings}"), &["Completed"])?;
+    tools.on_broker(
+        &format!("ConfigCommand --alter --group queue --add-config {settings}"),
+        &["Completed"],
+    )?;
     tools.run("abort discarded", &[])?;
     tools.run("commit job", &[])?;
 
@@ -62,10 +70,13 @@ async fn share_30_kafkas_tools_work() -> Result<()> {
     tools.share_groups("--list --state", &["queue Empty"])?;
     tools.share_groups("--describe --group queue --state", &["Empty 0"])?;
     tools.on_broker("GroupsCommand --list", &["queue Share share"])?;
-    tools
-        .share_groups("--reset-offsets --group queue --topic t --to-earliest --execute", &["queue t 0 0"])?;
+    tools.share_groups(
+        "--reset-offsets --group queue --topic t --to-earliest --execute",
+        &["queue t 0 0"],
+    )?;
     tools.share_consume("--reject", "Delivery:1 job").await?;
-    let consume = "consumer.ConsoleConsumer --topic dlq.t --partition 0 --offset 0 --max-messages 1 --formatter-property print.headers=true";
+    let consume = "consumer.ConsoleConsumer --topic dlq.t --partition 0 --offset 0 --max-messages \
+        1 --formatter-property print.headers=true";
     tools.on_broker(
         &format!("{consume} --command-property allow.auto.create.topics=false"),
         &["__dlq.errors.offset:2"],

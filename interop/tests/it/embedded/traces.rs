@@ -1,4 +1,5 @@
-//! A trace from OpenTelemetry's instrumentation of kafka-python, through a processor, and back. And the spans of a batch handler.
+//! A trace from OpenTelemetry's instrumentation of kafka-python, through a processor, and back. And
+//! the spans of a batch handler.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -41,16 +42,22 @@ impl SpanProcessor for EndedSpans {
     }
 }
 
-/// The provider and the propagator are global, so the tests of this file share them. No other test has a span.
+/// The provider and the propagator are global, so the tests of this file share them. No other test
+/// has a span.
 static SPANS: LazyLock<EndedSpans> = LazyLock::new(|| {
     let spans = EndedSpans::default();
-    global::set_tracer_provider(SdkTracerProvider::builder().with_span_processor(spans.clone()).build());
+    global::set_tracer_provider(
+        SdkTracerProvider::builder().with_span_processor(spans.clone()).build(),
+    );
     global::set_text_map_propagator(TraceContextPropagator::new());
     spans
 });
 
 fn attributes_of(span: &SpanData) -> BTreeSet<String> {
-    span.attributes.iter().map(|attribute| format!("{}={}", attribute.key, attribute.value)).collect()
+    span.attributes
+        .iter()
+        .map(|attribute| format!("{}={}", attribute.key, attribute.value))
+        .collect()
 }
 
 fn spans_of_group(group: &str) -> Vec<SpanData> {
@@ -119,17 +126,27 @@ async fn processor_12_trace_continues_through_a_service() -> Result<()> {
         "kafka.offset=0",
         "kafka.message.key=ada",
     ];
-    assert_eq!(attributes_of(handled), expected.map(|attribute| format!("messaging.{attribute}")).into());
-    let invoice =
-        Consumer::builder(&bootstrap).build()?.last_record(&TopicPartition::new("invoices", 0)).await?;
-    let keys: Vec<_> =
-        invoice.context("no invoice")?.headers.iter().map(|header| header.key.to_string()).collect();
+    assert_eq!(
+        attributes_of(handled),
+        expected.map(|attribute| format!("messaging.{attribute}")).into()
+    );
+    let invoice = Consumer::builder(&bootstrap)
+        .build()?
+        .last_record(&TopicPartition::new("invoices", 0))
+        .await?;
+    let keys: Vec<_> = invoice
+        .context("no invoice")?
+        .headers
+        .iter()
+        .map(|header| header.key.to_string())
+        .collect();
     assert_eq!(keys, ["own", "traceparent"]);
     broker.shutdown().await?;
     Ok(())
 }
 
-/// The batch has one record of each of two topics. Its call fails, so each record gets a call of its own.
+/// The batch has one record of each of two topics. Its call fails, so each record gets a call of
+/// its own.
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<()> {
     let (broker, _folder) = super::broker().await?;
@@ -167,7 +184,8 @@ async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<(
     assert!(
         spans
             .iter()
-            .all(|span| span.parent_span_id == SpanId::INVALID && span.span_kind == SpanKind::Consumer)
+            .all(|span| span.parent_span_id == SpanId::INVALID
+                && span.span_kind == SpanKind::Consumer)
     );
     let links_of = |span: &SpanData| {
         let mut links = Vec::from_iter(span.links.iter().map(|link| link.span_context.clone()));
@@ -193,9 +211,13 @@ async fn batches_11_each_call_has_a_span_with_links_to_its_senders() -> Result<(
     );
     assert_eq!(links_of(both), senders.clone().map(|(_, sender)| sender));
     for (topic, sender) in senders {
-        let span = spans.iter().find(|span| span.name == format!("process {topic}")).context(topic)?;
+        let span =
+            spans.iter().find(|span| span.name == format!("process {topic}")).context(topic)?;
         let destination = format!("messaging.destination.name={topic}");
-        assert_eq!(attributes_of(span), with_common(&["messaging.batch.message_count=1", &destination]));
+        assert_eq!(
+            attributes_of(span),
+            with_common(&["messaging.batch.message_count=1", &destination])
+        );
         assert_eq!((links_of(span), &span.status), (vec![sender], &Status::Unset));
     }
     broker.shutdown().await?;

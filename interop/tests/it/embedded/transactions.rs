@@ -1,4 +1,5 @@
-//! Java's transactional producer, `kafka-transactions` and `DumpLogSegments` with an embedded broker.
+//! Java's transactional producer, `kafka-transactions` and `DumpLogSegments` with an embedded
+//! broker.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -19,17 +20,24 @@ const STATES: [&str; 6] =
 
 impl KafkaTools {
     fn transactions(&mut self, arguments: &str, expected: &[&str]) -> Result<String> {
-        self.run(&format!("TransactionsCommand --bootstrap-server {} {arguments}", self.bootstrap), expected)
+        self.run(
+            &format!("TransactionsCommand --bootstrap-server {} {arguments}", self.bootstrap),
+            expected,
+        )
     }
 
     fn consume(&mut self, arguments: &str, expected: &[&str]) -> Result<String> {
-        let command = "consumer.ConsoleConsumer --partition 0 --offset 0 --isolation-level read_committed";
+        let command =
+            "consumer.ConsoleConsumer --partition 0 --offset 0 --isolation-level read_committed";
         self.run(&format!("{command} --bootstrap-server {} {arguments}", self.bootstrap), expected)
     }
 
     fn check_files(&mut self, logs: &Path) -> Result<()> {
         let dump = |partition, rest| {
-            format!("DumpLogSegments --files {}/{partition}/00000000000000000000.{rest}", logs.display())
+            format!(
+                "DumpLogSegments --files {}/{partition}/00000000000000000000.{rest}",
+                logs.display()
+            )
         };
         self.run(
             &dump("t-0", "log --deep-iteration"),
@@ -46,7 +54,8 @@ impl KafkaTools {
             r#""topic":"t","partitionIds":[0]"#,
             r#""clientTransactionVersion":2"#,
         ]);
-        self.run(&dump("__transaction_state-0", "log --transaction-log-decoder"), &expected).map(drop)
+        self.run(&dump("__transaction_state-0", "log --transaction-log-decoder"), &expected)
+            .map(drop)
     }
 }
 
@@ -104,9 +113,15 @@ async fn begin_hanging_transaction(bootstrap: &str) -> Result<()> {
         transactional: true,
         ..Seal::default()
     };
-    let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch.seal(seal).into()) }];
-    let topic_data = vec![TopicProduceData { name: "t".into(), partition_data, ..Default::default() }];
-    let request =
-        ProduceRequest { transactional_id: Some("lost".into()), acks: 1, topic_data, ..Default::default() };
+    let partition_data =
+        vec![PartitionProduceData { index: 0, records: Some(batch.seal(seal).into()) }];
+    let topic_data =
+        vec![TopicProduceData { name: "t".into(), partition_data, ..Default::default() }];
+    let request = ProduceRequest {
+        transactional_id: Some("lost".into()),
+        acks: 1,
+        topic_data,
+        ..Default::default()
+    };
     call(&mut TcpStream::connect(bootstrap).await?, 9, &request).await.map(drop)
 }

@@ -20,7 +20,8 @@ fn random_properties_files_are_read_like_in_java() -> Result<()> {
     let input = tempfile::NamedTempFile::new()?;
     fs::write(&input, files.iter().map(|file| hex(file) + "\n").collect::<String>())?;
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/properties/LoadProperties.java");
-    let Ok(java) = Command::new("java").args(["-XX:TieredStopAtLevel=1", source]).arg(input.path()).output()
+    let Ok(java) =
+        Command::new("java").args(["-XX:TieredStopAtLevel=1", source]).arg(input.path()).output()
     else {
         milena_interop::skip("java is not installed");
         return Ok(());
@@ -31,8 +32,11 @@ fn random_properties_files_are_read_like_in_java() -> Result<()> {
     let refused = output.lines().filter(|line| *line == "refused").count();
     assert!((FILES / 50..FILES / 2).contains(&refused), "Java refuses {refused} files");
 
-    let different: Vec<_> =
-        files.iter().zip(output.lines()).filter(|(file, in_java)| parse(file) != *in_java).collect();
+    let different: Vec<_> = files
+        .iter()
+        .zip(output.lines())
+        .filter(|(file, in_java)| parse(file) != *in_java)
+        .collect();
     if let Some((file, in_java)) = different.iter().min_by_key(|(file, _)| file.len()) {
         panic!(
             "{} files differ, such as {file:?}: {:?} here, {in_java:?} in Java",
@@ -48,7 +52,8 @@ fn random_files() -> Vec<String> {
     let pieces: Vec<_> = PIECES.split('|').collect();
     let mut state = 1_u64;
     let mut below = |limit: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        state =
+            state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (state >> 33) as usize % limit
     };
     (0..FILES).map(|_| (0..below(30)).map(|_| pieces[below(pieces.len())]).collect()).collect()
@@ -57,7 +62,9 @@ fn random_files() -> Vec<String> {
 /// Returns the line that `LoadProperties` prints for this file.
 fn parse(file: &str) -> String {
     match milena::properties::parse(file) {
-        Ok(settings) => settings.iter().map(|(key, value)| format!("{}={} ", hex(key), hex(value))).collect(),
+        Ok(settings) => {
+            settings.iter().map(|(key, value)| format!("{}={} ", hex(key), hex(value))).collect()
+        }
         Err(_) => "refused".to_owned(),
     }
 }

@@ -37,7 +37,8 @@ async fn admin_client_and_topic_command_agree() -> Result<()> {
     ensure!(theirs.contains("retention.ms=3600000"), "{theirs}");
     assert_eq!(described.get("ours").map(|topic| topic.id), Some(created.id));
     let configs = admin.describe_topic_configs("ours").await?;
-    let retention = configs.iter().find(|entry| entry.name == "retention.ms").context("no retention.ms")?;
+    let retention =
+        configs.iter().find(|entry| entry.name == "retention.ms").context("no retention.ms")?;
     assert_eq!((retention.value.as_deref(), retention.is_default), (Some("3600000"), false));
 
     tools::topics(&bootstrap, &["--delete", "--topic", "theirs"])?;
@@ -62,9 +63,12 @@ async fn metadata_contains_all_brokers() -> Result<()> {
     let watch = admin.metadata();
     let mut view = watch.view();
     while view.cluster.nodes().len() < kafka.brokers().brokers() {
-        view = timeout(LIMIT, watch.changed(view.version)).await.context("no metadata for all brokers")?;
+        view = timeout(LIMIT, watch.changed(view.version))
+            .await
+            .context("no metadata for all brokers")?;
     }
-    let found: Vec<_> = view.cluster.nodes().map(|node| (node.host.to_string(), node.port)).collect();
+    let found: Vec<_> =
+        view.cluster.nodes().map(|node| (node.host.to_string(), node.port)).collect();
     let wanted: Vec<_> = (1..=3).map(|id| ("127.0.0.1".to_owned(), kafka.port(id))).collect();
     assert_eq!(found, wanted);
     let tool_output = milena(&["-b", &bootstrap, "metadata"], b"")?.text()?;
@@ -86,7 +90,8 @@ async fn all_errors_name_the_missing_topic() -> Result<()> {
     let bootstrap = kafka.bootstrap();
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     let producer = Producer::builder(&bootstrap).set("max.block.ms", "5000").build()?;
-    let error = producer.send(Record::to("missing").value("v")).await.err().context("queued")?.to_string();
+    let error =
+        producer.send(Record::to("missing").value("v")).await.err().context("queued")?.to_string();
     ensure!(error.contains("`missing`") && error.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{error}");
     producer.close(LIMIT).await?;
 
@@ -115,11 +120,13 @@ async fn describe(admin: &Admin, topics: &[&str]) -> Result<BTreeMap<String, Top
     described.into_iter().map(|(name, topic)| Ok((name, topic?))).collect()
 }
 
-/// The lines of `TopicCommand --describe`, without the fields that `TopicDescription` does not have.
+/// The lines of `TopicCommand --describe`, without the fields that `TopicDescription` does not
+/// have.
 fn as_kafka_describes(topic: &TopicDescription) -> Vec<String> {
     let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
     let line = |partition: &milena::admin::PartitionDescription| {
-        let leader = partition.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
+        let leader =
+            partition.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
         format!(
             "Topic: {}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}",
             topic.name,

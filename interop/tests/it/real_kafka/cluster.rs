@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::support::{LIMIT, ticks};
 
-/// Read-locked by tests that need all brokers, and write-locked by tests that stop brokers. Waiting takes less time than starting another
-/// cluster.
+/// Read-locked by tests that need all brokers, and write-locked by tests that stop brokers. Waiting
+/// takes less time than starting another cluster.
 static HEALTHY: RwLock<()> = RwLock::const_new(());
 
 /// An authorizer that allows everything to clients without a login.
@@ -62,7 +62,8 @@ pub(crate) async fn exclusive_cluster() -> Option<Cluster<RwLockWriteGuard<'stat
     Some(Cluster { kafka: shared()?, _guard: guard })
 }
 
-/// The leader of a partition. Waits for it: each of Kafka's brokers learns of a new topic a little after its creation.
+/// The leader of a partition. Waits for it: each of Kafka's brokers learns of a new topic a little
+/// after its creation.
 pub(crate) async fn leader(bootstrap: &str, topic: &str, partition: i32) -> Result<usize> {
     let admin = Admin::builder(bootstrap).build()?;
     let mut ticks = ticks();
@@ -70,7 +71,8 @@ pub(crate) async fn leader(bootstrap: &str, topic: &str, partition: i32) -> Resu
         loop {
             if let Some(described) =
                 admin.describe_topics([topic]).await?.into_iter().find_map(|(_, d)| d.ok())
-                && let Some(known) = described.partitions.iter().find(|known| known.partition == partition)
+                && let Some(known) =
+                    described.partitions.iter().find(|known| known.partition == partition)
                 && let Some(leader) = known.leader
             {
                 return anyhow::Ok(usize::try_from(leader)?);
@@ -78,17 +80,20 @@ pub(crate) async fn leader(bootstrap: &str, topic: &str, partition: i32) -> Resu
             ticks.tick().await;
         }
     };
-    let leader =
-        timeout(LIMIT, known).await.with_context(|| format!("{topic}-{partition} has no leader"))??;
+    let leader = timeout(LIMIT, known)
+        .await
+        .with_context(|| format!("{topic}-{partition} has no leader"))??;
     admin.close().await;
     Ok(leader)
 }
 
 fn shared() -> Option<&'static RealKafka> {
     static SHARED: OnceLock<Option<RealKafka>> = OnceLock::new();
-    // A shorter session timeout than in Kafka's defaults: the cluster then replaces a dead broker earlier.
+    // A shorter session timeout than in Kafka's defaults: the cluster then replaces a dead broker
+    // earlier.
     let builder = RealKafka::builder().brokers(3).property("broker.session.timeout.ms", "4500");
-    let login = r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="secret";"#;
+    let login =
+        r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="secret";"#;
     let properties = [
         ("auto.create.topics.enable", "false"),
         ("auto.leader.rebalance.enable", "false"),

@@ -55,11 +55,13 @@ async fn our_consumer_reads_all_codecs_of_kafkas_producer() -> Result<()> {
 }
 
 fn lines(codec: &str) -> impl Iterator<Item = String> {
-    (0..RECORDS)
-        .map(move |number| format!("{codec} number {number}: {}", "žluťoučký kůň ".repeat(number % 9)))
+    (0..RECORDS).map(move |number| {
+        format!("{codec} number {number}: {}", "žluťoučký kůň ".repeat(number % 9))
+    })
 }
 
-/// Checks that the log has batches with all codecs: the comparison of the records does not show this.
+/// Checks that the log has batches with all codecs: the comparison of the records does not show
+/// this.
 fn compressed_with_all_codecs(dump: &str) -> Result<()> {
     for codec in CODECS {
         ensure!(dump.contains(&format!("compresscodec: {codec}")), "no batch with {codec}");

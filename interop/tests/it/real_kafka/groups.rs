@@ -26,7 +26,8 @@ async fn assigned(control: &GroupControl, count: usize) -> Result<()> {
     Ok(timeout(LIMIT, assigned).await?)
 }
 
-/// The Java member is the group leader at first. Milena's member takes over when the Java member has left.
+/// The Java member is the group leader at first. Milena's member takes over when the Java member
+/// has left.
 async fn share(topic: &str, ours: &[(&str, &str)], java_arguments: &[&str]) -> Result<()> {
     let Some(kafka) = cluster().await else { return Ok(()) };
     let bootstrap = kafka.bootstrap();
@@ -34,9 +35,12 @@ async fn share(topic: &str, ours: &[(&str, &str)], java_arguments: &[&str]) -> R
     let arguments = ["--bootstrap-server", &bootstrap, "--topic", topic, "--group-id", topic];
     let arguments = [&arguments, &["--reset-policy", "earliest"][..], java_arguments].concat();
     let mut java = tools::start("org.apache.kafka.tools.VerifiableConsumer", &arguments)?;
-    java.wait_for(|line| line.contains("partitions_assigned") && line.matches("\"partition\"").count() == 4)?;
+    java.wait_for(|line| {
+        line.contains("partitions_assigned") && line.matches("\"partition\"").count() == 4
+    })?;
 
-    let mut consumer = Consumer::builder(&bootstrap).group(topic).set("auto.offset.reset", "earliest");
+    let mut consumer =
+        Consumer::builder(&bootstrap).group(topic).set("auto.offset.reset", "earliest");
     for (key, value) in ours {
         consumer = consumer.set(key, value);
     }
@@ -74,7 +78,12 @@ async fn share(topic: &str, ours: &[(&str, &str)], java_arguments: &[&str]) -> R
 
 #[tokio::test(flavor = "multi_thread")]
 async fn java_and_milena_share_an_eager_group() -> Result<()> {
-    share("eager", &[], &["--assignment-strategy", "org.apache.kafka.clients.consumer.RangeAssignor"]).await
+    share(
+        "eager",
+        &[],
+        &["--assignment-strategy", "org.apache.kafka.clients.consumer.RangeAssignor"],
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]

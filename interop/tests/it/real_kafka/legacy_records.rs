@@ -1,4 +1,5 @@
-//! Records in message formats 0 and 1. Kafka 4 no longer writes them, but it still reads old segments.
+//! Records in message formats 0 and 1. Kafka 4 no longer writes them, but it still reads old
+//! segments.
 
 use std::fs;
 
@@ -23,7 +24,8 @@ async fn legacy_segment_is_read_from_kafka_4() -> Result<()> {
     let configs = vec![("retention.ms".to_owned(), "-1".to_owned())];
     let topic = NewTopic::new(TOPIC).partitions(1).replication_factor(1).configs(configs);
     create_topic(&bootstrap, topic).await?;
-    // The broker writes the topic's id into the folder with the first append. Without it, it would take the log for a stray.
+    // The broker writes the topic's id into the folder with the first append. Without it, it would
+    // take the log for a stray.
     let producer = Producer::builder(&bootstrap).build()?;
     producer.send(Record::to(TOPIC).value("replaced")).await?.await?;
     producer.close(LIMIT).await?;
@@ -55,7 +57,8 @@ async fn legacy_segment_is_read_from_kafka_4() -> Result<()> {
         (51, 5000, Some(b"two")),
     ];
     assert_eq!(read, wanted);
-    let consumed = milena(&["-b", &bootstrap, "consume", "-t", TOPIC, "-o", "50", "-e"], b"")?.text()?;
+    let consumed =
+        milena(&["-b", &bootstrap, "consume", "-t", TOPIC, "-o", "50", "-e"], b"")?.text()?;
     ensure!(consumed == "one\ntwo\n", "{consumed}");
     Ok(())
 }
@@ -72,7 +75,8 @@ fn segment_of_both_formats() -> Result<Vec<u8>> {
         for pair in digits {
             segment.push(u8::from_str_radix(std::str::from_utf8(pair)?, 16)?);
         }
-        // The checksum does not cover the offset. In format 1, the inner offsets are relative to it.
+        // The checksum does not cover the offset. In format 1, the inner offsets are relative to
+        // it.
         segment
             .get_mut(start..start + 8)
             .context("a message without offset")?

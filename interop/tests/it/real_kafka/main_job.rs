@@ -27,7 +27,8 @@ async fn produced_file_is_consumed_by_us_and_by_kafka() -> Result<()> {
         ["--formatter-property", "print.key=true", "--formatter-property", "print.partition=true"];
     let theirs = tools::console_consumer(&bootstrap, "quakes", 1_707, &with_keys)?;
     ensure!(by_key(&theirs)? == wanted, "Kafka's consumer returned other records");
-    let consume = ["-b", &bootstrap, "consume", "-t", "quakes", "-e", "-f", r"Partition:%p\t%k\t%s\n"];
+    let consume =
+        ["-b", &bootstrap, "consume", "-t", "quakes", "-e", "-f", r"Partition:%p\t%k\t%s\n"];
     let ours = milena(&consume, b"")?.text()?;
     ensure!(by_key(&ours)? == wanted, "our consumer returned other records");
     ensure!(

@@ -1,8 +1,10 @@
-//! A broker of an older version, which supports other versions of the requests. `MILENA_KAFKA_VERSION` can name another one.
+//! A broker of an older version, which supports other versions of the requests.
+//! `MILENA_KAFKA_VERSION` can name another one.
 
 use anyhow::{Context as _, Result, ensure};
 use milena::admin::{
-    ConfigAlteration, ConfigResource, ElectionType, NewPartitions, NewTopic, OffsetSpec, TransactionFilter,
+    ConfigAlteration, ConfigResource, ElectionType, NewPartitions, NewTopic, OffsetSpec,
+    TransactionFilter,
 };
 use milena::{Admin, Consumer, ErrorKind, Producer, Record, TopicPartition};
 use milena_interop::{RealKafka, milena};
@@ -40,16 +42,23 @@ async fn clients_work_with_an_older_kafka() -> Result<()> {
     Ok(())
 }
 
-async fn calls_work_or_name_a_later_release(kafka: &RealKafka, admin: &Admin, topic: &str) -> Result<()> {
+async fn calls_work_or_name_a_later_release(
+    kafka: &RealKafka,
+    admin: &Admin,
+    topic: &str,
+) -> Result<()> {
     let at = || TopicPartition::new(topic, 0);
-    let mut member =
-        Consumer::builder(kafka.bootstrap()).group("older").set("auto.offset.reset", "earliest").build()?;
+    let mut member = Consumer::builder(kafka.bootstrap())
+        .group("older")
+        .set("auto.offset.reset", "earliest")
+        .build()?;
     member.subscribe([topic])?;
     timeout(LIMIT, member.poll()).await??;
     member.mark_handled();
     member.close(LIMIT).await?;
     let id = admin.describe_topics([topic]).await?.one()?.id;
-    let retention = ConfigAlteration::new(ConfigResource::topic(topic)).set("retention.ms", "86400000");
+    let retention =
+        ConfigAlteration::new(ConfigResource::topic(topic)).set("retention.ms", "86400000");
     macro_rules! outcomes {
         ($($call:expr,)*) => { [$((stringify!($call), async { $call.map(drop) }.await),)*] };
     }
@@ -77,7 +86,8 @@ async fn calls_work_or_name_a_later_release(kafka: &RealKafka, admin: &Admin, to
         let Err(error) = outcome else { continue };
         let text = error.to_string();
         let release = text.split_once("needs Kafka ").and_then(|(_, rest)| rest.split(' ').next());
-        if error.kind() != ErrorKind::Unsupported || !release.is_some_and(|release| kafka.is_before(release))
+        if error.kind() != ErrorKind::Unsupported
+            || !release.is_some_and(|release| kafka.is_before(release))
         {
             failures.push(format!("{call}: {text}"));
         }

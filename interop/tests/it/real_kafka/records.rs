@@ -53,7 +53,10 @@ async fn headers_nulls_and_timestamps_do_not_change() -> Result<()> {
     ];
     for (offset, record) in (0..).zip(records) {
         let placed = producer.send(record).await?.await?;
-        ensure!((placed.offset, Some(placed.timestamp)) == (Some(offset), record.timestamp), "{placed:?}");
+        ensure!(
+            (placed.offset, Some(placed.timestamp)) == (Some(offset), record.timestamp),
+            "{placed:?}"
+        );
     }
     producer.close(LIMIT).await?;
 
@@ -87,7 +90,10 @@ async fn field_24_log_append_time_is_the_time_of_the_broker() -> Result<()> {
         placed.push(delivery.await?);
     }
     producer.close(LIMIT).await?;
-    ensure!(placed.iter().all(|placed| placed.timestamp >= before), "not the broker's timestamp: {placed:?}");
+    ensure!(
+        placed.iter().all(|placed| placed.timestamp >= before),
+        "not the broker's timestamp: {placed:?}"
+    );
 
     let mut consumer = Consumer::builder(&bootstrap).build()?;
     consumer.assign([(TopicPartition::new(topic, 0), StartAt::Beginning)])?;

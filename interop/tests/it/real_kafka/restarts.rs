@@ -14,7 +14,8 @@ use crate::support::{LIMIT, create_topic, read_topic};
 
 const TOPIC: &str = "exactly-once";
 const PARTITIONS: u64 = 3;
-/// The number of records per phase: the producer must be busy when a broker is killed, also on a slow machine.
+/// The number of records per phase: the producer must be busy when a broker is killed, also on a
+/// slow machine.
 const PHASE: u64 = 60_000;
 /// The maximum number of records without an acknowledgement.
 const WINDOW: usize = 20_000;
@@ -42,7 +43,8 @@ async fn idempotent_producer_survives_a_broker_restart() -> Result<()> {
     create_topic(&bootstrap, topic).await?;
     let victim = leader(&bootstrap, TOPIC, 0).await?;
     let builder = Producer::builder(&bootstrap).set("acks", "all");
-    let producer = builder.set("delivery.timeout.ms", "300000").set("max.block.ms", "300000").build()?;
+    let producer =
+        builder.set("delivery.timeout.ms", "300000").set("max.block.ms", "300000").build()?;
 
     let (allow, allowed) = watch::channel(PHASE);
     let (sent, deliveries) = mpsc::channel(WINDOW);
@@ -64,7 +66,9 @@ async fn idempotent_producer_survives_a_broker_restart() -> Result<()> {
     allow.send_replace(4 * PHASE);
     drop(allow);
     timeout(LIMIT, sender).await.context("timed out sending the last records")???;
-    timeout(LIMIT, receiver).await.context("timed out waiting for the last acknowledgements")???;
+    timeout(LIMIT, receiver)
+        .await
+        .context("timed out waiting for the last acknowledgements")???;
     ensure!(*acknowledged.borrow() == 4 * PHASE, "not all records were acknowledged");
 
     let read = read_topic(&bootstrap, TOPIC).await?;
@@ -81,7 +85,8 @@ async fn idempotent_producer_survives_a_broker_restart() -> Result<()> {
     Ok(())
 }
 
-/// Sends numbers from 0 on to the partitions in turn, as fast as possible, up to the allowed number. Returns when the channel is closed.
+/// Sends numbers from 0 on to the partitions in turn, as fast as possible, up to the allowed
+/// number. Returns when the channel is closed.
 async fn send_numbers(
     producer: &Producer,
     mut allowed: watch::Receiver<u64>,
@@ -93,7 +98,8 @@ async fn send_numbers(
         while number < end {
             let partition = i32::try_from(number % PARTITIONS)?;
             let value = number.to_string();
-            let delivery = producer.send(Record::to(TOPIC).partition(partition).value(&value)).await?;
+            let delivery =
+                producer.send(Record::to(TOPIC).partition(partition).value(&value)).await?;
             if sent.send((number, delivery)).await.is_err() {
                 bail!("the receiver of the deliveries has stopped");
             }
@@ -105,7 +111,8 @@ async fn send_numbers(
     }
 }
 
-/// Checks that all records are acknowledged with the right offset. A lost or duplicated record would change the later offsets.
+/// Checks that all records are acknowledged with the right offset. A lost or duplicated record
+/// would change the later offsets.
 async fn check_deliveries(
     mut deliveries: mpsc::Receiver<(u64, Delivery)>,
     count: watch::Sender<u64>,
@@ -121,9 +128,13 @@ async fn check_deliveries(
     Ok(())
 }
 
-async fn wait_for_acknowledgements(acknowledged: &mut watch::Receiver<u64>, wanted: u64) -> Result<()> {
-    let reached =
-        timeout(LIMIT, acknowledged.wait_for(|&count| count >= wanted)).await.map(|found| found.is_ok());
+async fn wait_for_acknowledgements(
+    acknowledged: &mut watch::Receiver<u64>,
+    wanted: u64,
+) -> Result<()> {
+    let reached = timeout(LIMIT, acknowledged.wait_for(|&count| count >= wanted))
+        .await
+        .map(|found| found.is_ok());
     let count = *acknowledged.borrow();
     ensure!(matches!(reached, Ok(true)), "{count} records are acknowledged, not {wanted}");
     Ok(())

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use milena::admin::{
     ConfigAlteration, ConfigResource, ConfigSource, ElectionType, FeatureUpdate, GroupState,
-    NewDelegationToken, NewPartitions, NewTopic, OffsetSpec, RaftVoterEndpoint, TopicPartitionReplica,
-    TransactionFilter,
+    NewDelegationToken, NewPartitions, NewTopic, OffsetSpec, RaftVoterEndpoint,
+    TopicPartitionReplica, TransactionFilter,
 };
 use milena::consumer::IsolationLevel;
 use milena::metadata::Uuid;
@@ -23,7 +23,9 @@ use crate::support::LIMIT;
 async fn embedded() -> Result<EmbeddedCluster> {
     let builder = EmbeddedCluster::builder().session_timeout(Duration::from_secs(20));
     Ok(builder
-        .configure(|config| AUTHORIZER.iter().for_each(|(name, value)| config.set(name, value).expect(name)))
+        .configure(|config| {
+            AUTHORIZER.iter().for_each(|(name, value)| config.set(name, value).expect(name))
+        })
         .start()
         .await?)
 }
@@ -73,7 +75,9 @@ async fn admin_42_kafkas_tools_print_the_same_on_both() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn admin_42_admin_calls_return_the_same_on_both() -> Result<()> {
-    let Some(kafka) = cluster().await.filter(|kafka| !kafka.is_too_old_for("4.4")) else { return Ok(()) };
+    let Some(kafka) = cluster().await.filter(|kafka| !kafka.is_too_old_for("4.4")) else {
+        return Ok(());
+    };
     let embedded = embedded().await?;
     for bootstrap in [kafka.bootstrap(), embedded.bootstrap()] {
         let (admin, at) = (Admin::new(&bootstrap)?, TopicPartition::new("calls", 0));
@@ -97,7 +101,10 @@ async fn admin_42_admin_calls_return_the_same_on_both() -> Result<()> {
         })
         .await?;
         admin.delete_topics_by_id([id]).await?.one()?;
-        assert_eq!(code(admin.delete_topics_by_id([id]).await?.one()), Some(ErrorCode::UNKNOWN_TOPIC_ID));
+        assert_eq!(
+            code(admin.delete_topics_by_id([id]).await?.one()),
+            Some(ErrorCode::UNKNOWN_TOPIC_ID)
+        );
     }
     Ok(())
 }
@@ -161,8 +168,10 @@ async fn settings(admin: &Admin) -> Result<()> {
         })
         .await?;
     }
-    eventually("the subscription", async || Ok(!admin.list_client_metrics_resources().await?.is_empty()))
-        .await
+    eventually("the subscription", async || {
+        Ok(!admin.list_client_metrics_resources().await?.is_empty())
+    })
+    .await
 }
 
 async fn records(admin: &Admin, bootstrap: &str, at: &TopicPartition) -> Result<()> {
@@ -209,7 +218,8 @@ async fn transactions(admin: &Admin, bootstrap: &str, at: &TopicPartition) -> Re
     let end = async |level| {
         admin.list_offsets([(at.clone(), OffsetSpec::Latest)]).isolation_level(level).await?.one()
     };
-    eventually("the record", async || Ok(end(IsolationLevel::ReadUncommitted).await? == Some(4))).await?;
+    eventually("the record", async || Ok(end(IsolationLevel::ReadUncommitted).await? == Some(4)))
+        .await?;
     assert_eq!(end(IsolationLevel::ReadCommitted).await?, Some(3));
     let producers = admin.describe_producers([at.clone()]).broker(2).await?.one()?;
     let open = producers
@@ -220,7 +230,8 @@ async fn transactions(admin: &Admin, bootstrap: &str, at: &TopicPartition) -> Re
     assert_eq!(admin.list_transactions(filter).await?.all()?.concat()[0].transactional_id, "calls");
     assert!(admin.describe_transactions(["calls"]).await?.one()?.partitions.contains(at));
     admin.abort_transaction(at.clone(), open).await?;
-    eventually("the marker", async || Ok(end(IsolationLevel::ReadCommitted).await? == Some(5))).await?;
+    eventually("the marker", async || Ok(end(IsolationLevel::ReadCommitted).await? == Some(5)))
+        .await?;
     admin.force_terminate_transaction("calls").await?;
     ensure!(transaction.commit().await.is_err(), "the producer is not fenced");
     Ok(())
@@ -228,13 +239,19 @@ async fn transactions(admin: &Admin, bootstrap: &str, at: &TopicPartition) -> Re
 
 async fn replicas(admin: &Admin, at: &TopicPartition) -> Result<()> {
     let reassign = async |to| {
-        admin.alter_partition_reassignments([(at.clone(), to)]).keep_replication_factor().await?.one()
+        admin
+            .alter_partition_reassignments([(at.clone(), to)])
+            .keep_replication_factor()
+            .await?
+            .one()
     };
     assert_eq!(code(reassign(None).await), Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS));
     assert_eq!(code(reassign(Some(vec![3])).await), Some(ErrorCode::INVALID_REPLICATION_FACTOR));
     reassign(Some(vec![3, 1])).await?;
-    eventually("the move", async || Ok(!admin.list_partition_reassignments().await?.contains_key(at)))
-        .await?;
+    eventually("the move", async || {
+        Ok(!admin.list_partition_reassignments().await?.contains_key(at))
+    })
+    .await?;
     eventually("the election", async || {
         admin.elect_leaders(ElectionType::Preferred, [at.clone()]).await?.one()?;
         Ok(admin.describe_topics(["calls"]).await?.one()?.partitions[0].leader == Some(3))
@@ -260,23 +277,31 @@ async fn kafka_creates_renews_and_expires_a_token() -> Result<()> {
     if !kafka.is_before("3.3") && kafka.is_too_old_for("3.6") {
         return Ok(());
     }
-    let admin =
-        Admin::new(ClientConfig::new(kafka.bootstrap_of("LOGIN")).sasl(Sasl::plain("ada", "secret")))?;
-    let token = admin.create_delegation_token(NewDelegationToken::default().renewer("User:bob")).await?;
+    let admin = Admin::new(
+        ClientConfig::new(kafka.bootstrap_of("LOGIN")).sasl(Sasl::plain("ada", "secret")),
+    )?;
+    let token =
+        admin.create_delegation_token(NewDelegationToken::default().renewer("User:bob")).await?;
     assert_eq!(token.owner, "User:ada");
-    eventually("the token", async || Ok(admin.describe_delegation_tokens().await?.contains(&token))).await?;
+    eventually("the token", async || {
+        Ok(admin.describe_delegation_tokens().await?.contains(&token))
+    })
+    .await?;
     let longer = Some(Duration::from_hours(48));
     eventually("the renewal", async || {
         Ok(admin.renew_delegation_token(token.hmac(), longer).await? > token.expiry_timestamp)
     })
     .await?;
     admin.expire_delegation_token(token.hmac(), None).await?;
-    eventually("the expiry", async || Ok(admin.describe_delegation_tokens().await?.is_empty())).await
+    eventually("the expiry", async || Ok(admin.describe_delegation_tokens().await?.is_empty()))
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kafka_changes_the_offsets_of_a_share_group() -> Result<()> {
-    let Some(kafka) = cluster().await.filter(|kafka| !kafka.is_too_old_for("4.2")) else { return Ok(()) };
+    let Some(kafka) = cluster().await.filter(|kafka| !kafka.is_too_old_for("4.2")) else {
+        return Ok(());
+    };
     let (admin, at) = (Admin::new(kafka.bootstrap())?, TopicPartition::new("queue", 0));
     admin.create_topic(NewTopic::new("queue").partitions(1)).wait_for_leaders().await?;
     let start = async || {

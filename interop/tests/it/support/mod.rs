@@ -20,7 +20,8 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 /// The names of Kafka's codecs.
 pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/// The pace of a loop that waits for a condition. Without pauses, the loop would take the processor from the programs that it waits for.
+/// The pace of a loop that waits for a condition. Without pauses, the loop would take the processor
+/// from the programs that it waits for.
 pub(crate) fn ticks() -> Interval {
     let mut ticks = interval(Duration::from_millis(20));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -41,7 +42,8 @@ pub(crate) async fn create_topic(bootstrap: &str, topic: NewTopic) -> Result<()>
     wait_for_metadata(bootstrap, |topics| topics.iter().any(is_created)).await
 }
 
-/// Waits until the topics of each broker meet a condition. Kafka's brokers apply a change some time after the controller has confirmed it.
+/// Waits until the topics of each broker meet a condition. Kafka's brokers apply a change some time
+/// after the controller has confirmed it.
 pub(crate) async fn wait_for_metadata(
     bootstrap: &str,
     is_expected: impl Fn(&[MetadataResponseTopic]) -> bool,
@@ -55,7 +57,9 @@ pub(crate) async fn wait_for_metadata(
             }
             anyhow::Ok(())
         };
-        timeout(LIMIT, expected).await.with_context(|| format!("{address} still has old metadata"))??;
+        timeout(LIMIT, expected)
+            .await
+            .with_context(|| format!("{address} still has old metadata"))??;
     }
     Ok(())
 }
@@ -80,14 +84,19 @@ pub(crate) async fn call<R: Request>(
 }
 
 /// All records that a topic has now, by partition, as our consumer reads them.
-pub(crate) async fn read_topic(bootstrap: &str, topic: &str) -> Result<BTreeMap<i32, Vec<ConsumerRecord>>> {
+pub(crate) async fn read_topic(
+    bootstrap: &str,
+    topic: &str,
+) -> Result<BTreeMap<i32, Vec<ConsumerRecord>>> {
     let mut consumer = Consumer::builder(bootstrap).build()?;
     let partitions = consumer.partitions_for(topic).await?;
-    let all_at = |start| partitions.iter().map(move |p| (TopicPartition::new(topic, p.partition), start));
+    let all_at =
+        |start| partitions.iter().map(move |p| (TopicPartition::new(topic, p.partition), start));
     let starts = consumer.offsets_for(all_at(StartAt::Beginning)).await?;
     let ends = consumer.offsets_for(all_at(StartAt::End)).await?;
     let filled = ends.into_iter().filter(|(partition, end)| starts[partition] < *end);
-    let mut ends: BTreeMap<i32, i64> = filled.map(|(partition, end)| (partition.partition, end)).collect();
+    let mut ends: BTreeMap<i32, i64> =
+        filled.map(|(partition, end)| (partition.partition, end)).collect();
     consumer.assign(all_at(StartAt::Beginning))?;
     let mut records: BTreeMap<i32, Vec<ConsumerRecord>> = BTreeMap::new();
     while !ends.is_empty() {

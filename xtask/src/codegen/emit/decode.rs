@@ -29,7 +29,12 @@ pub(super) fn body(message: &Message, item: &Struct) -> anyhow::Result<String> {
     Ok(format!("{}{body}", if used { flexible_line.as_str() } else { "" }))
 }
 
-fn plain_field(message: &Message, item: &Struct, field: &Field, flexible: &str) -> anyhow::Result<String> {
+fn plain_field(
+    message: &Message,
+    item: &Struct,
+    field: &Field,
+    flexible: &str,
+) -> anyhow::Result<String> {
     if field.plain.is_empty() {
         return Ok(default(field));
     }
@@ -42,7 +47,8 @@ fn plain_field(message: &Message, item: &Struct, field: &Field, flexible: &str) 
 
 fn tagged_fields(message: &Message, item: &Struct) -> anyhow::Result<String> {
     let place = struct_place(message, item);
-    let mut fields: Vec<&Field> = item.fields.iter().filter(|field| !field.tagged.is_empty()).collect();
+    let mut fields: Vec<&Field> =
+        item.fields.iter().filter(|field| !field.tagged.is_empty()).collect();
     fields.sort_by_key(|field| field.tag);
     if fields.is_empty() {
         return Ok(format!("dec.skip_tagged_fields({place})?;\n"));
@@ -60,7 +66,8 @@ fn tagged_fields(message: &Message, item: &Struct) -> anyhow::Result<String> {
         );
     }
     Ok(format!(
-        "dec.tagged_fields({place}, |tag, dec| {{ match tag {{ {arms} _ => return Ok(false), }} Ok(true) }})?;\n"
+        "dec.tagged_fields({place}, |tag, dec| {{ match tag {{ {arms} _ => return Ok(false), }} \
+         Ok(true) }})?;\n"
     ))
 }
 
@@ -92,7 +99,10 @@ fn read_value(
             Kind::Struct(name) => {
                 let read = format!("{name}::read(dec, version)?");
                 let is_null = if field.tagged.is_empty() { "< 0" } else { "<= 0" };
-                (read.clone(), format!("if dec.i8({place})? {is_null} {{ None }} else {{ Some({read}) }}"))
+                (
+                    read.clone(),
+                    format!("if dec.i8({place})? {is_null} {{ None }} else {{ Some({read}) }}"),
+                )
             }
             kind => (format!("{}?", number(kind, &place)), String::new()),
         }

@@ -45,14 +45,16 @@ fn plain_field(out: &mut String, message: &Message, item: &Struct, field: &Field
     };
     let _ = writeln!(
         out,
-        "{lead} {{ return Err(EncodeError::UnsupportedField {{ message: {:?}, field: {:?}, version }}); }}",
+        "{lead} {{ return Err(EncodeError::UnsupportedField {{ message: {:?}, field: {:?}, \
+         version }}); }}",
         message.name,
         inner_place(message, item, field),
     );
 }
 
 fn tagged_fields(message: &Message, item: &Struct, flexible: &str) -> String {
-    let mut fields: Vec<&Field> = item.fields.iter().filter(|field| !field.tagged.is_empty()).collect();
+    let mut fields: Vec<&Field> =
+        item.fields.iter().filter(|field| !field.tagged.is_empty()).collect();
     fields.sort_by_key(|field| field.tag);
     if fields.is_empty() {
         return "enc.unsigned_varint(0);\n".to_owned();
@@ -94,7 +96,8 @@ fn write_value(
     let place = place(message, item, field);
     let flexible = if field.never_compact { "false" } else { flexible };
     let name = format!("self.{}", field.ident());
-    let value = |borrowed: &str, owned: &str| present_value(field, borrowed, owned, flexible, &place);
+    let value =
+        |borrowed: &str, owned: &str| present_value(field, borrowed, owned, flexible, &place);
     if !field.is_nullable() {
         return value(&format!("&{name}"), &name);
     }
@@ -112,9 +115,18 @@ fn write_value(
     }
 }
 
-fn present_value(field: &Field, borrowed: &str, owned: &str, flexible: &str, place: &str) -> String {
+fn present_value(
+    field: &Field,
+    borrowed: &str,
+    owned: &str,
+    flexible: &str,
+    place: &str,
+) -> String {
     if field.is_array {
-        return format!("enc.array({borrowed}, {flexible}, {place}, {})?;", element(field, flexible, place));
+        return format!(
+            "enc.array({borrowed}, {flexible}, {place}, {})?;",
+            element(field, flexible, place)
+        );
     }
     match &field.kind {
         Kind::String => format!("enc.string({borrowed}, {flexible}, {place})?;"),
@@ -136,7 +148,8 @@ fn nullable_value(field: &Field, name: &str, flexible: &str, place: &str) -> Str
             // In a tagged field, Kafka writes the marker as an unsigned varint.
             let null = if field.tagged.is_empty() { -1 } else { 0 };
             format!(
-                "match &{name} {{ None => enc.i8({null}), Some(value) => {{ enc.i8(1); value.write(enc, version)?; }} }}"
+                "match &{name} {{ None => enc.i8({null}), Some(value) => {{ enc.i8(1); \
+                 value.write(enc, version)?; }} }}"
             )
         }
     }

@@ -11,9 +11,10 @@ use crate::codegen::table::NOTICE;
 pub(in crate::codegen) fn module(messages: &[Message]) -> anyhow::Result<String> {
     let mut out = format!(
         "{NOTICE}//! Fills every struct at random with what a version can carry.\n\n\
-        #![allow(clippy::redundant_closure_for_method_calls, reason = \"one form for all types\")]\n\
-        #![allow(unused_variables, reason = \"some messages have a field called version\")]\n\n\
-        use bytes::Bytes;\nuse milena_protocol::{{ErrorCode, Uuid, messages}};\n\nuse super::fill::{{Fill, Random}};\n\n"
+         #![allow(clippy::redundant_closure_for_method_calls, reason = \"one form for all \
+         types\")]\n#![allow(unused_variables, reason = \"some messages have a field called \
+         version\")]\n\nuse bytes::Bytes;\nuse milena_protocol::{{ErrorCode, Uuid, messages}};\n\n\
+         use super::fill::{{Fill, Random}};\n\n"
     );
     for message in messages {
         for item in &message.structs {
@@ -33,7 +34,8 @@ pub(in crate::codegen) fn module(messages: &[Message]) -> anyhow::Result<String>
             }
             let _ = writeln!(
                 out,
-                "impl Fill for messages::{}::{} {{ fn fill({}: &mut Random, {}: i16) -> Self {{ Self {{ {fields} }} }} }}\n",
+                "impl Fill for messages::{}::{} {{ fn fill({}: &mut Random, {}: i16) -> Self {{ \
+                 Self {{ {fields} }} }} }}\n",
                 message.module,
                 item.name,
                 super::used("random", &fields),
@@ -61,7 +63,9 @@ fn fill(message: &Message, field: &Field, versions: Versions) -> String {
         Kind::Int64 => "random.int()".to_owned(),
         Kind::String => "random.string()".to_owned(),
         Kind::Bytes => "Bytes::from(random.payload())".to_owned(),
-        Kind::Struct(name) => format!("messages::{}::{name}::fill(random, version)", message.module),
+        Kind::Struct(name) => {
+            format!("messages::{}::{name}::fill(random, version)", message.module)
+        }
         kind => format!("random.int() as {}", super::element_type(kind)),
     };
     let value = if field.is_array { format!("random.vec(|random| {element})") } else { element };

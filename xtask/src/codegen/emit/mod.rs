@@ -22,9 +22,9 @@ pub(super) fn message(message: &Message) -> anyhow::Result<String> {
         } else {
             let _ = writeln!(
                 body,
-                "impl {} {{\n\
-                fn write(&self, {}: &mut Encoder, {}: i16) -> Result<(), EncodeError> {{ {encode} }}\n\n\
-                fn read({}: &mut Decoder, {}: i16) -> Result<Self, DecodeError> {{ {decode} }}\n}}\n",
+                "impl {} {{\nfn write(&self, {}: &mut Encoder, {}: i16) -> Result<(), \
+                 EncodeError> {{ {encode} }}\n\nfn read({}: &mut Decoder, {}: i16) -> \
+                 Result<Self, DecodeError> {{ {decode} }}\n}}\n",
                 item.name,
                 used("enc", &encode),
                 used("version", &encode),
@@ -37,9 +37,12 @@ pub(super) fn message(message: &Message) -> anyhow::Result<String> {
 }
 
 fn imports(body: &str) -> String {
-    let mut names = vec!["DecodeError", "Decoder", "EncodeError", "Encoder", "Message", "VersionRange"];
+    let mut names =
+        vec!["DecodeError", "Decoder", "EncodeError", "Encoder", "Message", "VersionRange"];
     names.extend(
-        ["ApiKey", "ErrorCode", "RecordKey", "Request", "Uuid"].iter().filter(|name| mentions(body, name)),
+        ["ApiKey", "ErrorCode", "RecordKey", "Request", "Uuid"]
+            .iter()
+            .filter(|name| mentions(body, name)),
     );
     names.sort_unstable();
     let bytes = if mentions(body, "Bytes") { "use bytes::Bytes;\n\n" } else { "" };
@@ -104,9 +107,14 @@ fn definition(out: &mut String, message: &Message, item: &Struct) {
     };
     let _ = match item.name == message.name {
         true => writeln!(out, "/// `{}`{key}, versions {}.", item.name, item.versions),
-        false => writeln!(out, "/// `{}` in a `{}`, versions {}.", item.name, message.name, item.versions),
+        false => writeln!(
+            out,
+            "/// `{}` in a `{}`, versions {}.",
+            item.name, message.name, item.versions
+        ),
     };
-    let derive = if derived { "Debug, Clone, PartialEq, Default" } else { "Debug, Clone, PartialEq" };
+    let derive =
+        if derived { "Debug, Clone, PartialEq, Default" } else { "Debug, Clone, PartialEq" };
     let _ = writeln!(out, "#[derive({derive})]\npub struct {} {{", item.name);
     for field in &item.fields {
         let _ = writeln!(out, "{}\npub {}: {},", doc(field), field.ident(), rust_type(field));
@@ -122,7 +130,8 @@ fn definition(out: &mut String, message: &Message, item: &Struct) {
 }
 
 fn doc(field: &Field) -> String {
-    let mut doc = format!("/// `{}`: `{}`, versions {}", field.name, field.schema_type, field.versions);
+    let mut doc =
+        format!("/// `{}`: `{}`, versions {}", field.name, field.schema_type, field.versions);
     if !field.tagged.is_empty() {
         let _ = write!(doc, ", tag {}", field.tag.unwrap_or_default());
         if field.tagged != field.versions {
@@ -217,7 +226,9 @@ fn not_default(field: &Field) -> String {
             }
             _ => format!("{name} != {}", default(field)),
         },
-        _ if is_empty_by_default && (field.is_array || matches!(field.kind, Kind::String | Kind::Bytes)) => {
+        _ if is_empty_by_default
+            && (field.is_array || matches!(field.kind, Kind::String | Kind::Bytes)) =>
+        {
             format!("!{name}.is_empty()")
         }
         (Default::Empty, Kind::Bool) => name,
@@ -255,7 +266,8 @@ fn outside(range: Versions, all: Versions) -> Option<String> {
     })
 }
 
-/// An expression for whether the version of the struct is flexible, and a line that must stand before it.
+/// An expression for whether the version of the struct is flexible, and a line that must stand
+/// before it.
 fn flexible(message: &Message, item: &Struct) -> (&'static str, String) {
     match condition(message.flexible, item.versions) {
         None => ("true", String::new()),

@@ -40,17 +40,23 @@ fn cpu_and_memory() -> (f64, i64) {
 async fn main() {
     let args = Args::parse();
     let kafka = krafka::Kafka::builder(args.bootstrap.as_str()).connect().await.unwrap();
-    let mut builder =
-        args.group.as_deref().map_or_else(|| kafka.consumer_without_group(), |group| kafka.consumer(group));
+    let mut builder = args
+        .group
+        .as_deref()
+        .map_or_else(|| kafka.consumer_without_group(), |group| kafka.consumer(group));
     if !args.defaults {
-        // The guide advises large polls for throughput. With any limit, the rest of a response would be fetched again.
+        // The guide advises large polls for throughput. With any limit, the rest of a response
+        // would be fetched again.
         builder = builder.max_poll_records(-1);
     }
     if let Some(bytes) = args.fetch_bytes {
         builder = builder.fetch_max_bytes(bytes).max_partition_fetch_bytes(bytes);
     }
-    let consumer =
-        builder.auto_offset_reset(krafka::consumer::AutoOffsetReset::Earliest).build().await.unwrap();
+    let consumer = builder
+        .auto_offset_reset(krafka::consumer::AutoOffsetReset::Earliest)
+        .build()
+        .await
+        .unwrap();
     let (t, c0) = (Instant::now(), cpu_and_memory().0);
     if args.group.is_some() {
         consumer.subscribe([args.topic.as_str()]).await.unwrap();

@@ -54,8 +54,12 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
     let (mut n, mut bytes) = (0u64, 0u64);
     if args.mode == "poll" {
         let consumer: BaseConsumer = c.create().unwrap();
-        if args.group.is_some() { consumer.subscribe(&[&args.topic]) } else { consumer.assign(&assignment) }
-            .unwrap();
+        if args.group.is_some() {
+            consumer.subscribe(&[&args.topic])
+        } else {
+            consumer.assign(&assignment)
+        }
+        .unwrap();
         while n < args.records {
             if let Some(Ok(m)) = consumer.poll(Duration::from_millis(100)) {
                 n += 1;
@@ -65,8 +69,12 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
         // The time for closing does not count.
         std::mem::forget(consumer);
     } else {
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(
-            async {
+        tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .unwrap()
+            .block_on(async {
                 let consumer: StreamConsumer = c.create().unwrap();
                 if args.group.is_some() {
                     consumer.subscribe(&[&args.topic])
@@ -80,8 +88,7 @@ fn read(args: &Args, c: &ClientConfig) -> (u64, u64) {
                     bytes += m.payload_len() as u64;
                 }
                 std::mem::forget(consumer);
-            },
-        );
+            });
     }
     (n, bytes)
 }

@@ -36,41 +36,46 @@ fn main() {
     c.set("bootstrap.servers", &args[1]).set("enable.idempotence", "true").set("acks", "all");
     let p: Arc<ThreadedProducer<Deliveries>> =
         Arc::new(c.create_with_context(Deliveries { t, acks: acks.clone() }).unwrap());
-    let sick_latencies: Vec<_> = [(0usize, vec![1, 2, 4, 5], rate * 2 / 3), (1, vec![0, 3], rate / 3)]
-        .into_iter()
-        .map(|(k, parts, r)| {
-            let p = p.clone();
-            let topic = args[2].clone();
-            std::thread::spawn(move || {
-                let v = vec![b'x'; size];
-                let mut i = 0u64;
-                while t.elapsed() < Duration::from_secs(secs) {
-                    let due = Duration::from_nanos(i * 1_000_000_000 / r);
-                    let e = t.elapsed();
-                    if due > e + Duration::from_micros(500) {
-                        std::thread::sleep(due - e);
-                    }
-                    let mut rec = BaseRecord::<(), [u8], Box<usize>>::with_opaque_to(&topic, Box::new(k))
-                        .payload(&v[..])
-                        .partition(parts[(i % parts.len() as u64) as usize]);
-                    loop {
-                        match p.send(rec) {
-                            Ok(()) => break,
-                            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), rr)) => {
-                                rec = rr;
-                                std::thread::sleep(Duration::from_millis(1));
-                                if t.elapsed() > Duration::from_secs(secs) {
-                                    break;
-                                }
-                            }
-                            Err((e, _)) => panic!("{e}"),
+    let sick_latencies: Vec<_> =
+        [(0usize, vec![1, 2, 4, 5], rate * 2 / 3), (1, vec![0, 3], rate / 3)]
+            .into_iter()
+            .map(|(k, parts, r)| {
+                let p = p.clone();
+                let topic = args[2].clone();
+                std::thread::spawn(move || {
+                    let v = vec![b'x'; size];
+                    let mut i = 0u64;
+                    while t.elapsed() < Duration::from_secs(secs) {
+                        let due = Duration::from_nanos(i * 1_000_000_000 / r);
+                        let e = t.elapsed();
+                        if due > e + Duration::from_micros(500) {
+                            std::thread::sleep(due - e);
                         }
+                        let mut rec =
+                            BaseRecord::<(), [u8], Box<usize>>::with_opaque_to(&topic, Box::new(k))
+                                .payload(&v[..])
+                                .partition(parts[(i % parts.len() as u64) as usize]);
+                        loop {
+                            match p.send(rec) {
+                                Ok(()) => break,
+                                Err((
+                                    KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull),
+                                    rr,
+                                )) => {
+                                    rec = rr;
+                                    std::thread::sleep(Duration::from_millis(1));
+                                    if t.elapsed() > Duration::from_secs(secs) {
+                                        break;
+                                    }
+                                }
+                                Err((e, _)) => panic!("{e}"),
+                            }
+                        }
+                        i += 1;
                     }
-                    i += 1;
-                }
+                })
             })
-        })
-        .collect();
+            .collect();
     for h in sick_latencies {
         h.join().ok();
     }

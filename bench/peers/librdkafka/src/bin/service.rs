@@ -1,13 +1,14 @@
-//! Sends records as a service does. The program of Milena with the same name describes the arguments.
+//! Sends records as a service does. The program of Milena with the same name describes the
+//! arguments.
 
 use clap::Parser;
+use rdkafka::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{
     BaseRecord, DeliveryResult, FutureProducer, FutureRecord, ProducerContext, ThreadedProducer,
 };
 use rdkafka::util::Timeout;
-use rdkafka::ClientContext;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
@@ -161,7 +162,8 @@ impl Service {
 
     fn send_at_rate(&self, rate: u64) {
         let (sender, latencies) = mpsc::channel();
-        let producer: ThreadedProducer<_> = self.config().create_with_context(Latencies(sender)).unwrap();
+        let producer: ThreadedProducer<_> =
+            self.config().create_with_context(Latencies(sender)).unwrap();
         let send = |number: usize| {
             let record = BaseRecord::with_opaque_to(&self.args.topic, Box::new(Instant::now()))
                 .key(&self.keys[number % KEYS])

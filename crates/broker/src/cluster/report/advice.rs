@@ -3,8 +3,8 @@
 use crate::faults::journal::ClientName;
 
 use self::AdviceKind::{
-    AcksAll, CheckDeliveries, Close, CommitAfterWork, EndTransactions, Idempotence, OffsetReset, ReadTimeout,
-    ReconnectBackoff, Transactions, WriteTimeout,
+    AcksAll, CheckDeliveries, Close, CommitAfterWork, EndTransactions, Idempotence, OffsetReset,
+    ReadTimeout, ReconnectBackoff, Transactions, WriteTimeout,
 };
 use self::ClientLibrary::{Any, FranzGo, Java, KafkaJs, KafkaPython, Librdkafka, Milena};
 
@@ -42,9 +42,10 @@ enum ClientLibrary {
 const JAVA_TIMEOUT: &str = "Try request.timeout.ms=5000.";
 const LIBRDKAFKA_TIMEOUT: &str = "Try socket.timeout.ms=5000.";
 const KAFKA_PYTHON_TIMEOUT: &str = "Try request_timeout_ms=5000.";
-const FRANZ_GO_TIMEOUT: &str = "Try kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second) and \
-                                kgo.MetadataMinAge(1 * time.Second).";
-/// The advice about timeouts for kafkajs. A fetch waits up to 5 s, and kafkajs does not refresh its metadata after a timeout.
+const FRANZ_GO_TIMEOUT: &str = "Try kgo.RequestTimeoutOverhead(2 * time.Second), \
+    kgo.ProduceRequestTimeout(3 * time.Second) and kgo.MetadataMinAge(1 * time.Second).";
+/// The advice about timeouts for kafkajs. A fetch waits up to 5 s, and kafkajs does not refresh its
+/// metadata after a timeout.
 const KAFKAJS_TIMEOUT: &str =
     "Try requestTimeout: 6000, and metadataMaxAge: 5000 for the producer and the consumer.";
 /// Hides the row for any library.
@@ -80,14 +81,23 @@ const ADVICE: &[(AdviceKind, ClientLibrary, &str)] = &[
     (OffsetReset, KafkaJs, "Subscribe with fromBeginning: true."),
     (OffsetReset, Any, "Set auto.offset.reset=earliest."),
     (CommitAfterWork, Any, "Commit an offset only after the output of its record is acknowledged."),
-    (CheckDeliveries, Any, "Check the result of each send, and commit only after it has succeeded."),
+    (
+        CheckDeliveries,
+        Any,
+        "Check the result of each send, and commit only after it has succeeded.",
+    ),
     // The kafkajs consumer stops permanently if the coordinator dies during a commit.
     (Transactions, KafkaJs, NO_ADVICE),
-    (Transactions, Any, "To write each result once, send it and commit its offset in one transaction."),
+    (
+        Transactions,
+        Any,
+        "To write each result once, send it and commit its offset in one transaction.",
+    ),
     (
         EndTransactions,
         Any,
-        "End each transaction before the program ends, and keep the transactional.id across restarts.",
+        "End each transaction before the program ends, and keep the transactional.id across \
+         restarts.",
     ),
     (Close, KafkaJs, "Call consumer.disconnect() before the program ends, also after SIGTERM."),
     (Close, Milena, "Call close on the consumer before the program ends, also after SIGTERM."),
@@ -111,8 +121,9 @@ fn library_of(client: &ClientName) -> ClientLibrary {
 /// Returns the advice for a client; `None` if no change is known to help with its library.
 pub(super) fn advice(advice_kind: AdviceKind, client: Option<&ClientName>) -> Option<&'static str> {
     let library = client.map_or(Any, library_of);
-    let fits =
-        |row: &&(AdviceKind, ClientLibrary, &str)| row.0 == advice_kind && [library, Any].contains(&row.1);
+    let fits = |row: &&(AdviceKind, ClientLibrary, &str)| {
+        row.0 == advice_kind && [library, Any].contains(&row.1)
+    };
     ADVICE.iter().find(fits).map(|(_, _, text)| *text).filter(|text| *text != NO_ADVICE)
 }
 
@@ -131,7 +142,11 @@ mod tests {
         ];
         for (advice_kind, library, expected) in cases {
             let client = ClientName { library: library.to_owned(), ..ClientName::default() };
-            assert_eq!(advice(advice_kind, Some(&client)), expected, "{advice_kind:?} for {library}");
+            assert_eq!(
+                advice(advice_kind, Some(&client)),
+                expected,
+                "{advice_kind:?} for {library}"
+            );
         }
     }
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::facts::{ReportInput, count_of, seconds};
 use super::types::{
-    ClientRate, ClientSummary, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline, Verdict,
+    ClientRate, ClientSummary, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline,
+    Verdict,
 };
 use super::{left_open, reads, stalls, writes};
 use crate::cluster::scenario::PlayedScenario;
@@ -44,8 +45,8 @@ pub(super) fn derive_report(facts: &ReportInput, mut gaps: Vec<String>) -> Repor
         FindingKind::Stalled => Verdict::Slow,
         _ => Verdict::Passed,
     });
-    let verdict =
-        verdicts.fold(if gaps.is_empty() { Verdict::Passed } else { Verdict::Incomplete }, Verdict::max);
+    let verdict = verdicts
+        .fold(if gaps.is_empty() { Verdict::Passed } else { Verdict::Incomplete }, Verdict::max);
     Report {
         verdict,
         started_at_unix_ms: facts.journal.started_at_unix_ms,
@@ -73,7 +74,8 @@ fn scenario_finding(played: &PlayedScenario) -> Option<Finding> {
         seconds(*waited),
         played.scenario
     );
-    let finding = Finding::new(FindingKind::Stalled, Some(client.clone()), *waited, summary).failing(true);
+    let finding =
+        Finding::new(FindingKind::Stalled, Some(client.clone()), *waited, summary).failing(true);
     Some(finding.probably("It probably took an error as fatal, unless it had nothing more to do."))
 }
 
@@ -83,15 +85,20 @@ fn summarize(facts: &ReportInput) -> (Vec<ClientSummary>, Timeline) {
     let step_of = |at: u64| usize::try_from(at.min(journal.now) / step_ms).unwrap_or(0);
     let mut clients = BTreeMap::<ClientIndex, (ClientSummary, ClientRate)>::new();
     for event in &journal.events {
-        let (Some(client), ClientAction::Append(_) | ClientAction::Fetch(_) | ClientAction::Commit(_)) =
-            (event.client, &event.action)
+        let (
+            Some(client),
+            ClientAction::Append(_) | ClientAction::Fetch(_) | ClientAction::Commit(_),
+        ) = (event.client, &event.action)
         else {
             continue;
         };
         let (summary, rate) = clients.entry(client).or_insert_with(|| {
             let (name, steps) = (facts.name(client), vec![0; step_of(journal.now) + 1]);
-            let rate =
-                ClientRate { client: name.clone(), records_written: steps.clone(), offsets_read: steps };
+            let rate = ClientRate {
+                client: name.clone(),
+                records_written: steps.clone(),
+                offsets_read: steps,
+            };
             (ClientSummary { name, ..ClientSummary::default() }, rate)
         });
         match &event.action {

@@ -9,8 +9,8 @@ use super::logs::LogSummary;
 use super::types::{Evidence, Finding, FindingKind};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::{
-    ClientAction, ClientIndex, ClientName, FaultScope, JournalCopy, JournalEvent, JournalPartition, Millis,
-    SeenAppend, SeenFetch,
+    ClientAction, ClientIndex, ClientName, FaultScope, JournalCopy, JournalEvent, JournalPartition,
+    Millis, SeenAppend, SeenFetch,
 };
 
 const MAX_EVIDENCE: usize = 100;
@@ -61,7 +61,12 @@ impl ReportInput {
     }
 
     /// Whether a client, or with `None` any client, was made to crash in this time.
-    pub(super) fn has_crashed(&self, client: Option<ClientIndex>, from: Millis, to: Millis) -> bool {
+    pub(super) fn has_crashed(
+        &self,
+        client: Option<ClientIndex>,
+        from: Millis,
+        to: Millis,
+    ) -> bool {
         self.journal.faults.iter().any(|fault| {
             let is_crash = match &fault.scope {
                 FaultScope::Crash => true,
@@ -90,11 +95,15 @@ impl ReportInput {
 
 /// Sorts places, and joins those whose offsets follow each other.
 pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
-    places.sort_by(|a, b| (&a.topic, a.partition, a.offsets).cmp(&(&b.topic, b.partition, b.offsets)));
+    places.sort_by(|a, b| {
+        (&a.topic, a.partition, a.offsets).cmp(&(&b.topic, b.partition, b.offsets))
+    });
     places.dedup_by(|next, joined| {
         let is_same_partition = (&next.topic, next.partition) == (&joined.topic, joined.partition);
         match (&mut joined.offsets, next.offsets) {
-            (Some((_, last)), Some((first, next_last))) if is_same_partition && first <= *last + 1 => {
+            (Some((_, last)), Some((first, next_last)))
+                if is_same_partition && first <= *last + 1 =>
+            {
                 *last = next_last.max(*last);
             }
             (None, None) if is_same_partition => {}
@@ -108,9 +117,13 @@ pub(super) fn join_places(mut places: Vec<Evidence>) -> Vec<Evidence> {
 
 /// Names the first places.
 pub(super) fn name_places(places: &[Evidence]) -> String {
-    let mut names: Vec<String> = places.iter().take(MAX_NAMED_PLACES).map(Evidence::to_string).collect();
+    let mut names: Vec<String> =
+        places.iter().take(MAX_NAMED_PLACES).map(Evidence::to_string).collect();
     if places.len() > MAX_NAMED_PLACES {
-        names.push(format!("and {}", count_of((places.len() - MAX_NAMED_PLACES) as u64, "more place")));
+        names.push(format!(
+            "and {}",
+            count_of((places.len() - MAX_NAMED_PLACES) as u64, "more place")
+        ));
     }
     names.join("; ")
 }
@@ -125,7 +138,12 @@ pub(super) fn seconds(time: Millis) -> String {
 }
 
 impl Finding {
-    pub(super) fn new(kind: FindingKind, client: Option<ClientName>, count: u64, summary: String) -> Self {
+    pub(super) fn new(
+        kind: FindingKind,
+        client: Option<ClientName>,
+        count: u64,
+        summary: String,
+    ) -> Self {
         let fails = matches!(kind, FindingKind::Lost | FindingKind::Skipped | FindingKind::Missing);
         Self {
             kind,

@@ -7,14 +7,16 @@ use super::facts::{ReportInput, name_places, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{ClientAction, ClientIndex, FaultScope, Millis, SeenMember};
 
-/// A running client's transaction is reported only if it stays open this long while there is no fault.
+/// A running client's transaction is reported only if it stays open this long while there is no
+/// fault.
 const MIN_BLOCK: Millis = 5_000;
 
 pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
     let transactional =
         || facts.appends().filter(|(_, append)| append.is_transactional && !append.is_duplicate);
-    let appends: HashMap<_, _> =
-        transactional().map(|(event, append)| ((append.partition, *append.offsets.start()), event)).collect();
+    let appends: HashMap<_, _> = transactional()
+        .map(|(event, append)| ((append.partition, *append.offsets.start()), event))
+        .collect();
     let mut ended_at = HashMap::new();
     for event in &facts.journal.events {
         if let ClientAction::EndTransaction { producer_id } = event.action {
@@ -26,19 +28,24 @@ pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
         for txn in log.transactions.iter().filter(|txn| !matches!(txn.end, Some((true, _)))) {
             let Some(first) = appends.get(&(*partition, txn.offsets.start)) else { continue };
             let (Some(client), is_open) = (first.client, txn.end.is_none()) else { continue };
-            // The transaction has ended, and only its markers are still missing. They are written after the response to EndTxn.
+            // The transaction has ended, and only its markers are still missing. They are written
+            // after the response to EndTxn.
             if is_open && ended_at.get(&txn.producer_id) > Some(&first.at) {
                 continue;
             }
             let end = txn.end.map_or(facts.journal.now, |(_, unix_ms)| facts.time_of(unix_ms));
             let Some(since) = fault_free_since(facts, client, first.at, end) else { continue };
-            let has_ended = facts.journal.clients.get(client.0).is_some_and(|client| client.has_ended);
+            let has_ended =
+                facts.journal.clients.get(client.0).is_some_and(|client| client.has_ended);
             if end.saturating_sub(since) >= MIN_BLOCK || (is_open && has_ended) {
                 let (longest, is_any_open, places) = found.entry(client).or_default();
                 (*longest, *is_any_open) =
                     ((*longest).max(end.saturating_sub(first.at)), *is_any_open || is_open);
-                let place =
-                    facts.place(*partition, Some(txn.offsets.start..txn.offsets.start + 1), Some(first.at));
+                let place = facts.place(
+                    *partition,
+                    Some(txn.offsets.start..txn.offsets.start + 1),
+                    Some(first.at),
+                );
                 places.push(Evidence { to_ms: Some(end), ..place });
             }
         }
@@ -47,18 +54,29 @@ pub(super) fn transactions(facts: &ReportInput) -> Vec<Finding> {
         let (name, time, named) = (facts.name(client), seconds(longest), name_places(&places));
         let summary = match is_open {
             true => format!("{name} left a transaction open, for {time} so far: {named}."),
-            false => format!("{name} left a transaction open for {time}, until it was aborted: {named}."),
+            false => {
+                format!("{name} left a transaction open for {time}, until it was aborted: {named}.")
+            }
         };
         Finding::new(FindingKind::LeftOpen, Some(name), longest, summary)
             .at(places)
-            .because("Consumers with isolation.level=read_committed get no later record while it is open.")
+            .because(
+                "Consumers with isolation.level=read_committed get no later record while it is \
+                open.",
+            )
             .with_advice(AdviceKind::EndTransactions)
     });
     findings.collect()
 }
 
-/// The end of the last fault between two times, or the first time. `None` if a fault lasted until the second one.
-fn fault_free_since(facts: &ReportInput, client: ClientIndex, from: Millis, to: Millis) -> Option<Millis> {
+/// The end of the last fault between two times, or the first time. `None` if a fault lasted until
+/// the second one.
+fn fault_free_since(
+    facts: &ReportInput,
+    client: ClientIndex,
+    from: Millis,
+    to: Millis,
+) -> Option<Millis> {
     let mut since = from;
     for fault in facts.journal.faults.iter().filter(|fault| fault.from <= to) {
         match (&fault.scope, fault.to) {
@@ -77,13 +95,20 @@ pub(super) fn members(facts: &ReportInput) -> Vec<Finding> {
     let journal = &facts.journal;
     let has_not_left = |member: &&SeenMember| {
         let has_ended = journal.clients.get(member.client.0).is_some_and(|client| client.has_ended);
-        let expired_at =
-            member.session_timeout_ms.map(|timeout| member.seen_at + timeout).filter(|at| *at < journal.now);
-        // A member that a fault keeps from its coordinator cannot leave. It joins again with another id.
-        let is_fault_free =
-            fault_free_since(facts, member.client, member.seen_at, expired_at.unwrap_or(journal.now))
-                == Some(member.seen_at);
-        // A client whose member was removed learns that with its next request, and then joins with another id.
+        let expired_at = member
+            .session_timeout_ms
+            .map(|timeout| member.seen_at + timeout)
+            .filter(|at| *at < journal.now);
+        // A member that a fault keeps from its coordinator cannot leave. It joins again with
+        // another id.
+        let is_fault_free = fault_free_since(
+            facts,
+            member.client,
+            member.seen_at,
+            expired_at.unwrap_or(journal.now),
+        ) == Some(member.seen_at);
+        // A client whose member was removed learns that with its next request, and then joins with
+        // another id.
         let is_successor = |other: &SeenMember| {
             (other.client, &other.group) == (member.client, &member.group)
                 && other.first_seen_at > member.seen_at

@@ -62,12 +62,15 @@ impl LogSummary {
         read_batches(view, offsets, &mut |batch| {
             let header = batch.header();
             if batch.is_control() {
-                if let Some(ended) =
-                    open.remove(&header.producer_id).and_then(|index| log.transactions.get_mut(index))
+                if let Some(ended) = open
+                    .remove(&header.producer_id)
+                    .and_then(|index| log.transactions.get_mut(index))
                 {
                     ended.offsets.end = header.base_offset;
-                    ended.end =
-                        Some((batch.control_type()? == Some(ControlType::Commit), header.max_timestamp));
+                    ended.end = Some((
+                        batch.control_type()? == Some(ControlType::Commit),
+                        header.max_timestamp,
+                    ));
                 }
                 return Ok(true);
             }
@@ -127,16 +130,20 @@ impl LogSummary {
 
     /// Whether a batch is outside of transactions, or in a committed one.
     pub(super) fn is_committed(&self, batch: &BatchSummary) -> bool {
-        batch.transaction.is_none_or(|index| matches!(self.transactions[index].end, Some((true, _))))
+        batch
+            .transaction
+            .is_none_or(|index| matches!(self.transactions[index].end, Some((true, _))))
     }
 
     pub(super) fn committed_records(&self) -> impl Iterator<Item = &RecordDigest> {
         let batches = self.batches.iter().filter(|batch| self.is_committed(batch));
-        batches
-            .flat_map(|batch| self.records_in(batch.offsets.start.max(self.offsets.start)..batch.offsets.end))
+        batches.flat_map(|batch| {
+            self.records_in(batch.offsets.start.max(self.offsets.start)..batch.offsets.end)
+        })
     }
 
-    /// Whether the log has kept an append. `None` if retention or compaction has removed the batch at its offset.
+    /// Whether the log has kept an append. `None` if retention or compaction has removed the batch
+    /// at its offset.
     pub(super) fn has_kept(&self, append: &SeenAppend) -> Option<bool> {
         let first = *append.offsets.start();
         if first >= self.offsets.end {
@@ -144,7 +151,11 @@ impl LogSummary {
         }
         match self.batches_in(first..first + 1).next() {
             Some(batch) => Some(append.epochs.contains(&batch.leader_epoch)),
-            None if self.transactions.iter().any(|txn| txn.end.is_some() && txn.offsets.end == first) => {
+            None if self
+                .transactions
+                .iter()
+                .any(|txn| txn.end.is_some() && txn.offsets.end == first) =>
+            {
                 Some(false)
             }
             None => None,

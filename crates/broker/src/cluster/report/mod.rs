@@ -1,7 +1,8 @@
 //! [`Report`]: the lost records, duplicates and stalls of a cluster's clients.
 //!
-//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the `ReportInput`. All findings come from the pure
-//! function `derive_report`. A finding must never accuse a sound client, so each rule leaves out what the cluster cannot know.
+//! [`ReportRequest`] copies the journal, and then reads the logs of the leaders. Both are the
+//! `ReportInput`. All findings come from the pure function `derive_report`. A finding must never
+//! accuse a sound client, so each rule leaves out what the cluster cannot know.
 
 mod advice;
 mod derivation;
@@ -30,8 +31,8 @@ use crate::metadata_cache::is_internal_topic;
 use crate::tasks::blocking;
 
 pub use self::types::{
-    ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report, Timeline,
-    Verdict,
+    ClientRate, ClientSummary, Evidence, FaultSpan, Finding, FindingKind, LeaderChange, Report,
+    Timeline, Verdict,
 };
 pub use crate::faults::journal::ClientName;
 
@@ -44,19 +45,23 @@ pub struct ReportRequest<'a> {
 }
 
 impl EmbeddedCluster {
-    /// Makes a report of all that happened since the [journal started](Self::start_journal). Without a journal, the report does not pass.
+    /// Makes a report of all that happened since the [journal started](Self::start_journal).
+    /// Without a journal, the report does not pass.
     ///
-    /// It reads the logs of all topics, and waits up to 30 s if a partition has no leader. It fails with [`ClusterError::UnknownTopic`]
-    /// if an input of [`expect_keys`](ReportRequest::expect_keys) does not exist.
+    /// It reads the logs of all topics, and waits up to 30 s if a partition has no leader. It fails
+    /// with [`ClusterError::UnknownTopic`] if an input of
+    /// [`expect_keys`](ReportRequest::expect_keys) does not exist.
     pub fn report(&self) -> ReportRequest<'_> {
         ReportRequest { cluster: self, expected: Expectations::default() }
     }
 }
 
 impl ReportRequest<'_> {
-    /// Expects each key of the topic `input` in the topic `output`, and not more often. Only committed records count.
+    /// Expects each key of the topic `input` in the topic `output`, and not more often. Only
+    /// committed records count.
     ///
-    /// A key that is in the output less often than in the input is a [gap](Report::gaps): its other records may be lost.
+    /// A key that is in the output less often than in the input is a [gap](Report::gaps): its other
+    /// records may be lost.
     pub fn expect_keys(mut self, input: &str, output: &str) -> Self {
         self.expected.keys.push((input.to_owned(), output.to_owned()));
         self
@@ -83,8 +88,10 @@ impl ReportRequest<'_> {
         }
         // The journal first: the logs must not be older than its last append.
         let Some(journal) = cluster.journal.copy() else {
-            let gap = "the journal is off: start the journal, or play a scenario, before the clients work"
-                .to_owned();
+            let gap =
+                "the journal is off: start the journal, or play a scenario, before the clients \
+                work"
+                    .to_owned();
             return Ok(derive_report(&ReportInput::default(), vec![gap]));
         };
         let unacknowledged = journal.events.iter().filter_map(|event| match &event.action {
@@ -97,14 +104,16 @@ impl ReportRequest<'_> {
             (ReportInput { journal, scenarios, expected, ..ReportInput::default() }, Vec::new());
         let (state, mut has_waited) = (cluster.registry.cluster_state(), false);
         for (name, topic) in state.topics.iter().filter(|(name, _)| !is_internal_topic(name)) {
-            let has_keys = facts.expected.keys.iter().any(|(input, output)| name == input || name == output);
+            let has_keys =
+                facts.expected.keys.iter().any(|(input, output)| name == input || name == output);
             let with_records = has_keys || with_retries.contains(&topic.id);
             for number in (0..).take(topic.partitions.len()) {
                 let read = match has_waited && cluster.leader_replica(name, number).is_none() {
                     true => Err(format!("{name}-{number} has no leader")),
                     false => {
-                        let read = cluster
-                            .read_partition(name, number, move |view| LogSummary::read(view, with_records));
+                        let read = cluster.read_partition(name, number, move |view| {
+                            LogSummary::read(view, with_records)
+                        });
                         read.await.map_err(|error| error.to_string())
                     }
                 };
@@ -116,8 +125,12 @@ impl ReportRequest<'_> {
                         );
                     }
                     Err(gap) => {
-                        // Do not compare the keys of this topic, because a missing key may be in the partition that could not be read.
-                        facts.expected.keys.retain(|(input, output)| name != input && name != output);
+                        // Do not compare the keys of this topic, because a missing key may be in
+                        // the partition that could not be read.
+                        facts
+                            .expected
+                            .keys
+                            .retain(|(input, output)| name != input && name != output);
                         has_waited = true;
                         gaps.push(gap);
                     }

@@ -1,4 +1,5 @@
-//! The findings about consumers: skipped records, and keys that are missing or repeated in the output.
+//! The findings about consumers: skipped records, and keys that are missing or repeated in the
+//! output.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -22,7 +23,8 @@ fn commits(facts: &ReportInput) -> impl Iterator<Item = (&JournalEvent, &SeenCom
     })
 }
 
-/// Finds committed data records that lie before a group's committed offset, but were never sent to any client.
+/// Finds committed data records that lie before a group's committed offset, but were never sent to
+/// any client.
 pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
     let mut fetches = BTreeMap::<JournalPartition, Fetches<'_>>::new();
     for (event, fetch) in facts.fetches() {
@@ -42,8 +44,10 @@ pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
                 let start = batch.offsets.start.max(offsets.start).max(log.offsets.start);
                 let passed = start..batch.offsets.end.min(offsets.end);
                 // Compaction hides which records a part of a batch has.
-                let removed = batch.offsets.end.abs_diff(batch.offsets.start).saturating_sub(batch.records);
-                let records = u64::try_from(passed.end - passed.start).unwrap_or(0).saturating_sub(removed);
+                let removed =
+                    batch.offsets.end.abs_diff(batch.offsets.start).saturating_sub(batch.records);
+                let records =
+                    u64::try_from(passed.end - passed.start).unwrap_or(0).saturating_sub(removed);
                 if records > 0 {
                     let (count, places) = found.entry((group, client, is_reset)).or_default();
                     *count += records;
@@ -58,10 +62,15 @@ pub(super) fn skipped(facts: &ReportInput) -> Vec<Finding> {
         let summary = format!("{name} skipped {records} that no client was sent: {named}.");
         let finding = Finding::new(FindingKind::Skipped, Some(name), count, summary).at(places);
         if is_reset {
-            let cause = format!("It looked up its position, and went on behind them: group {group} probably had no valid offset.");
+            let cause = format!(
+                "It looked up its position, and went on behind them: group {group} probably had \
+                no valid offset."
+            );
             finding.probably(cause).with_advice(AdviceKind::OffsetReset)
         } else {
-            finding.because(format!("It committed an offset behind them for group {group}.")).with_advice(AdviceKind::CommitAfterWork)
+            finding
+                .because(format!("It committed an offset behind them for group {group}."))
+                .with_advice(AdviceKind::CommitAfterWork)
         }
     });
     findings.collect()
@@ -76,10 +85,20 @@ struct Skip {
     is_reset: bool,
 }
 
-fn skips(facts: &ReportInput, group: &str, commits: &Commits<'_>, fetches: &Fetches<'_>) -> Vec<Skip> {
-    // A fetch does not name its group, so find the group's fetches through the clients of its members.
-    let members =
-        facts.journal.members.iter().filter(|member| member.group == group).map(|member| member.client);
+fn skips(
+    facts: &ReportInput,
+    group: &str,
+    commits: &Commits<'_>,
+    fetches: &Fetches<'_>,
+) -> Vec<Skip> {
+    // A fetch does not name its group, so find the group's fetches through the clients of its
+    // members.
+    let members = facts
+        .journal
+        .members
+        .iter()
+        .filter(|member| member.group == group)
+        .map(|member| member.client);
     let clients: BTreeSet<ClientIndex> =
         members.chain(commits.iter().filter_map(|(event, _)| event.client)).collect();
     let own: Fetches<'_> = fetches
@@ -99,7 +118,12 @@ fn skips(facts: &ReportInput, group: &str, commits: &Commits<'_>, fetches: &Fetc
     let skip = |offsets: Range<i64>| {
         let (committed, _) = commits.iter().find(|(_, commit)| commit.offset > offsets.start)?;
         let Some(position) = own.iter().position(|(_, fetch)| fetch.from > offsets.start) else {
-            return Some(Skip { offsets, client: committed.client?, at: committed.at, is_reset: false });
+            return Some(Skip {
+                offsets,
+                client: committed.client?,
+                at: committed.at,
+                is_reset: false,
+            });
         };
         let (jump, _) = own[position];
         let before = own[..position].last().map(|(event, _)| *event);
@@ -119,8 +143,11 @@ fn skips(facts: &ReportInput, group: &str, commits: &Commits<'_>, fetches: &Fetc
 
 /// The parts of `offsets` that no fetch has returned.
 fn unsent(offsets: Range<i64>, fetches: &Fetches<'_>) -> Vec<Range<i64>> {
-    let mut sent: Vec<_> =
-        fetches.iter().map(|(_, fetch)| (fetch.from, fetch.to)).filter(|(from, to)| from < to).collect();
+    let mut sent: Vec<_> = fetches
+        .iter()
+        .map(|(_, fetch)| (fetch.from, fetch.to))
+        .filter(|(from, to)| from < to)
+        .collect();
     sent.push((offsets.end, offsets.end));
     sent.sort_unstable();
     let (mut next, mut parts) = (offsets.start, Vec::new());
@@ -158,22 +185,28 @@ fn key_places<'a>(
         }
     }
     if is_input && without_key > 0 {
-        gaps.push(format!("{topic} has {} without a key to look for", count_of(without_key, "record")));
+        gaps.push(format!(
+            "{topic} has {} without a key to look for",
+            count_of(without_key, "record")
+        ));
     } else if is_input && places.is_empty() {
         gaps.push(format!("{topic} has no keys to look for"));
     }
     places
 }
 
-/// Compares the keys of an input with those of its output. `earlier` has the findings that can explain a difference.
+/// Compares the keys of an input with those of its output. `earlier` has the findings that can
+/// explain a difference.
 pub(super) fn compare_keys(
     facts: &ReportInput,
     (input, output): (&str, &str),
     earlier: &[Finding],
     gaps: &mut Vec<String>,
 ) -> Vec<Finding> {
-    let (inputs, outputs) = (key_places(facts, input, true, gaps), key_places(facts, output, false, gaps));
-    let is_in = |partition, topic: &str| facts.logs.get(partition).is_some_and(|log| log.topic == topic);
+    let (inputs, outputs) =
+        (key_places(facts, input, true, gaps), key_places(facts, output, false, gaps));
+    let is_in =
+        |partition, topic: &str| facts.logs.get(partition).is_some_and(|log| log.topic == topic);
     let writer = facts
         .appends()
         .filter(|(_, append)| is_in(&append.partition, output))
@@ -217,10 +250,13 @@ pub(super) fn compare_keys(
         );
         let finding = Finding::new(FindingKind::Missing, client.clone(), count, summary).at(places);
         let known = explained(FindingKind::Lost, output) + explained(FindingKind::Skipped, input);
-        let in_output = facts.logs.values().filter(|log| log.topic == output).flat_map(|log| &log.records);
+        let in_output =
+            facts.logs.values().filter(|log| log.topic == output).flat_map(|log| &log.records);
         let written: HashSet<_> = in_output.filter_map(|record| record.key.as_ref()).collect();
-        let uncommitted =
-            inputs.keys().filter(|key| !outputs.contains_key(*key) && written.contains(*key)).count();
+        let uncommitted = inputs
+            .keys()
+            .filter(|key| !outputs.contains_key(*key) && written.contains(*key))
+            .count();
         findings.push(if uncommitted * 2 > missing.len() {
             finding.because(format!(
                 "The program wrote {uncommitted} of them in a transaction that was not committed."
@@ -230,15 +266,18 @@ pub(super) fn compare_keys(
         });
     }
     // The program may have lost these records, or may combine the records of a key on purpose.
-    let fewer = inputs.iter().filter_map(|(key, at)| at.len().checked_sub(outputs.get(*key)?.len()));
+    let fewer =
+        inputs.iter().filter_map(|(key, at)| at.len().checked_sub(outputs.get(*key)?.len()));
     let fewer = fewer.sum::<usize>() as u64;
     if is_whole && fewer > 0 {
         gaps.push(format!(
-            "{output} has {} fewer than {input} has with the same keys. Give each record its own key to see which are lost",
+            "{output} has {} fewer than {input} has with the same keys. Give each record its own \
+             key to see which are lost",
             count_of(fewer, "record")
         ));
     }
-    let extra = outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
+    let extra =
+        outputs.iter().filter_map(|(key, at)| at.get(inputs.get(*key)?.len()..)).flatten().copied();
     let extra: Vec<_> = extra.collect();
     if extra.len() as u64 > explained(FindingKind::Duplicated, output) {
         let (count, places) = (extra.len() as u64, to_places(&extra));
@@ -288,16 +327,21 @@ fn explain_missing(
     let jumped = count_jumped(facts, missing);
     if jumped * 2 > missing.len() {
         let cause = format!(
-            "No client was sent {jumped} of them, and a fetch began behind them: the group probably had no valid offset."
+            "No client was sent {jumped} of them, and a fetch began behind them: the group \
+             probably had no valid offset."
         );
         return finding.probably(cause).with_advice(AdviceKind::OffsetReset);
     }
     let committed: BTreeMap<_, _> =
         commits(facts).map(|(_, commit)| (commit.partition, commit.offset)).collect();
-    let passed = missing.iter().filter(|(partition, offset)| committed.get(partition) > Some(offset)).count();
+    let passed = missing
+        .iter()
+        .filter(|(partition, offset)| committed.get(partition) > Some(offset))
+        .count();
     if passed == 0 {
-        return finding
-            .because("No commit has passed them: the program has not handled them yet, or does not commit.");
+        return finding.because(
+            "No commit has passed them: the program has not handled them yet, or does not commit.",
+        );
     }
     if passed * 2 < missing.len() {
         return finding.because(format!(
@@ -307,7 +351,8 @@ fn explain_missing(
     let fact = format!("A commit has passed {passed} of them.");
     if facts.has_crashed(None, 0, facts.journal.now) {
         let cause = format!(
-            "{fact} The program probably commits before its output is acknowledged, and the crash came in between."
+            "{fact} The program probably commits before its output is acknowledged, and the crash \
+             came in between."
         );
         finding.probably(cause).with_advice(AdviceKind::CommitAfterWork)
     } else {

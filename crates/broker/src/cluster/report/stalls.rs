@@ -1,8 +1,9 @@
 //! Finds the times in which a client did not work, although the cluster could serve it.
 //!
-//! A pause is a stall only if there was work: the record that ends it was created earlier, or was in the log earlier. It must also overlap a
-//! fault, and be much longer than the client's pauses without faults. The time in which the cluster could not serve it does not count,
-//! nor the time that a slow reader needs for the records that it has.
+//! A pause is a stall only if there was work: the record that ends it was created earlier, or was
+//! in the log earlier. It must also overlap a fault, and be much longer than the client's pauses
+//! without faults. The time in which the cluster could not serve it does not count, nor the time
+//! that a slow reader needs for the records that it has.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -13,17 +14,19 @@ use super::advice::AdviceKind;
 use super::facts::{ReportInput, count_of, seconds};
 use super::types::{Evidence, Finding, FindingKind};
 use crate::faults::journal::{
-    ClientAction, ClientIndex, ClientRole, FaultScope, JournalEvent, JournalPartition, Millis, SeenFault,
-    SeenFetch, to_millis,
+    ClientAction, ClientIndex, ClientRole, FaultScope, JournalEvent, JournalPartition, Millis,
+    SeenFault, SeenFetch, to_millis,
 };
 
 /// A shorter stall is reported only if it is above the caller's limit.
 const MIN_STALL: Millis = 2_000;
 /// The number of successes without a fault that show a client's usual pauses.
 const MIN_SAMPLES: u32 = 3;
-/// A client that gives up on a silent broker sooner has a short timeout already, and needs no advice.
+/// A client that gives up on a silent broker sooner has a short timeout already, and needs no
+/// advice.
 const LONG_TIMEOUT: Millis = 9_000;
-/// A reader may need this many times its average time for a record. The average includes the records that never had to wait.
+/// A reader may need this many times its average time for a record. The average includes the
+/// records that never had to wait.
 const PACE_MARGIN: u64 = 3;
 
 /// The time before a success.
@@ -51,9 +54,12 @@ impl Pause {
 
     fn overlaps_fault(&self, facts: &ReportInput) -> bool {
         facts.journal.faults.iter().any(|fault| {
-            // After its first success following a fault, a client may need a long time for its backlog. That is work, not a stall.
+            // After its first success following a fault, a client may need a long time for its
+            // backlog. That is work, not a stall.
             fault.from <= self.at
-                && fault.to.is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
+                && fault
+                    .to
+                    .is_none_or(|to| self.previous_at <= to && self.wanted_at <= to + MIN_STALL)
         })
     }
 }
@@ -94,19 +100,25 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
             (*samples, *longest) = (*samples + 1, (*longest).max(pause.length()));
             continue;
         }
-        let is_long = |since: Millis| pause.at.saturating_sub(since) >= floor.max(longest.saturating_mul(2));
+        let is_long =
+            |since: Millis| pause.at.saturating_sub(since) >= floor.max(longest.saturating_mul(2));
         let waits_since = pause.wanted_at.max(pause.previous_at);
         if *samples >= MIN_SAMPLES && is_long(waits_since) {
             let mut since = waits_since.max(servable_at(facts, &pause));
             if pause.measure == WorkIndicator::Backlog {
-                let times =
-                    busy.entry(pause.client).or_insert_with(|| busy_times(facts, &pauses, pause.client));
-                let overlaps =
-                    times.iter().map(|time| time.end.min(pause.at).saturating_sub(time.start.max(since)));
+                let times = busy
+                    .entry(pause.client)
+                    .or_insert_with(|| busy_times(facts, &pauses, pause.client));
+                let overlaps = times
+                    .iter()
+                    .map(|time| time.end.min(pause.at).saturating_sub(time.start.max(since)));
                 since += overlaps.sum::<Millis>();
             }
             if is_long(since) {
-                stalls.entry((pause.client, pause.measure)).or_default().push(Stall { pause, since });
+                stalls
+                    .entry((pause.client, pause.measure))
+                    .or_default()
+                    .push(Stall { pause, since });
             }
         }
     }
@@ -114,9 +126,9 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     let certain = stalls.iter().filter(|((_, measure), _)| *measure != WorkIndicator::Silence);
     let certain = certain.map(|(_, stalls)| longest(stalls)).max().unwrap_or(0);
     // A program that reads nothing also writes nothing, so report the two as one stall.
-    let reported = stalls
-        .iter()
-        .filter(|((_, measure), stalls)| *measure != WorkIndicator::Silence || longest(stalls) > certain * 2);
+    let reported = stalls.iter().filter(|((_, measure), stalls)| {
+        *measure != WorkIndicator::Silence || longest(stalls) > certain * 2
+    });
     let mut findings: Vec<_> = reported.filter_map(|(_, stalls)| describe(facts, stalls)).collect();
     for finding in &mut findings {
         finding.fails = limit.is_some_and(|limit| finding.count > limit);
@@ -124,20 +136,26 @@ pub(super) fn stalled(facts: &ReportInput) -> Vec<Finding> {
     findings
 }
 
-/// Returns the times in which a reader may have been busy with the records that it was sent. They do not overlap.
+/// Returns the times in which a reader may have been busy with the records that it was sent. They
+/// do not overlap.
 ///
-/// Its pace is how long it lets records wait without a fault, for each record of its previous fetch. A quick reader is never busy.
+/// Its pace is how long it lets records wait without a fault, for each record of its previous
+/// fetch. A quick reader is never busy.
 fn busy_times(facts: &ReportInput, pauses: &[Pause], client: ClientIndex) -> Vec<Range<Millis>> {
     let own = || {
         pauses.iter().filter(|pause| {
-            (pause.client, pause.measure) == (client, WorkIndicator::Backlog) && pause.previous_offsets > 0
+            (pause.client, pause.measure) == (client, WorkIndicator::Backlog)
+                && pause.previous_offsets > 0
         })
     };
     let (waited, offsets) = own()
         .filter(|pause| !pause.overlaps_fault(facts))
-        .fold((0, 0), |(waited, offsets), pause| (waited + pause.length(), offsets + pause.previous_offsets));
+        .fold((0, 0), |(waited, offsets), pause| {
+            (waited + pause.length(), offsets + pause.previous_offsets)
+        });
     let written = || facts.appends().filter(|(event, _)| event.client.is_some());
-    let writes_each_record = written().map(|(_, append)| append.records()).sum::<u64>() * 2 >= offsets;
+    let writes_each_record =
+        written().map(|(_, append)| append.records()).sum::<u64>() * 2 >= offsets;
     let writes: Vec<Millis> = written().map(|(event, _)| event.at).collect();
     let time_for = |count: u64| count.saturating_mul(waited * PACE_MARGIN) / offsets.max(1);
     // A reader that soon takes the next records of a partition is not behind.
@@ -203,8 +221,10 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
         match action {
             ClientAction::Append(append) => {
                 let created_at = facts.time_of(append.created_at_unix_ms);
-                let previous = last.insert((client, ClientRole::Writer, Some(append.partition)), at);
-                // A timestamp from before the journal, or none, does not tell when the client had the record.
+                let previous =
+                    last.insert((client, ClientRole::Writer, Some(append.partition)), at);
+                // A timestamp from before the journal, or none, does not tell when the client had
+                // the record.
                 if created_at > 0 {
                     add(
                         WorkIndicator::RecordAge,
@@ -219,10 +239,12 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
                 }
             }
             ClientAction::Fetch(fetch) => {
-                // The first fetch of a partition can follow any time in which another member had it.
+                // The first fetch of a partition can follow any time in which another member had
+                // it.
                 let previous = last.insert((client, ClientRole::Reader, Some(fetch.partition)), at);
-                let batch =
-                    appended.get(&fetch.partition).and_then(|batches| batches.range(fetch.from..).next());
+                let batch = appended
+                    .get(&fetch.partition)
+                    .and_then(|batches| batches.range(fetch.from..).next());
                 if let Some((previous, (_, appended_at))) =
                     previous.zip(batch).filter(|_| fetch.to > fetch.from)
                 {
@@ -238,7 +260,9 @@ fn pauses(facts: &ReportInput) -> Vec<Pause> {
 
 /// When the last transaction ended that kept a `read_committed` consumer from this fetch's records.
 fn stable_at(facts: &ReportInput, fetch: &SeenFetch) -> Millis {
-    let Some(log) = facts.logs.get(&fetch.partition).filter(|_| fetch.reads_committed) else { return 0 };
+    let Some(log) = facts.logs.get(&fetch.partition).filter(|_| fetch.reads_committed) else {
+        return 0;
+    };
     let blocking = log.transactions.iter().filter(|txn| txn.offsets.contains(&fetch.from));
     blocking.filter_map(|txn| txn.end).map(|(_, unix_ms)| facts.time_of(unix_ms)).max().unwrap_or(0)
 }
@@ -247,17 +271,21 @@ fn stable_at(facts: &ReportInput, fetch: &SeenFetch) -> Millis {
 fn servable_at(facts: &ReportInput, pause: &Pause) -> Millis {
     let journal = &facts.journal;
     // Each epoch counts: acks=all also waits until a dead follower has left the ISR.
-    let elections = journal
-        .leaders
+    let elections = journal.leaders.iter().filter(|seen| {
+        seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated)
+    });
+    let faults = journal
+        .faults
         .iter()
-        .filter(|seen| seen.partition == pause.partition || (seen.is_internal && pause.is_coordinated));
-    let faults = journal.faults.iter().filter(|fault| fault.from <= pause.at && affects(facts, fault, pause));
+        .filter(|fault| fault.from <= pause.at && affects(facts, fault, pause));
     let first = journal.events.partition_point(|event| event.at < pause.previous_at);
     let refusals = journal.events[first..].iter().take_while(|event| event.at <= pause.at).filter(|event| {
         matches!(event.action, ClientAction::Refusal { partition, code: ErrorCode::NOT_ENOUGH_REPLICAS, .. } if partition == pause.partition)
     });
-    let times =
-        elections.map(|seen| seen.at).filter(|at| *at <= pause.at).chain(refusals.map(|event| event.at));
+    let times = elections
+        .map(|seen| seen.at)
+        .filter(|at| *at <= pause.at)
+        .chain(refusals.map(|event| event.at));
     let end_of = |fault: &SeenFault| fault.to.map_or(pause.at, |to| to.min(pause.at));
     times.chain(faults.map(end_of)).max().unwrap_or(0)
 }
@@ -297,8 +325,11 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
     let (stall, others) = worst.split_first()?;
     let (pause, name, time, place) =
         (stall.pause, facts.name(stall.pause.client), seconds(stall.length()), to_place(stall));
-    let after =
-        if has_moved(facts, &pause) { "after it had a new leader" } else { "although its leader was there" };
+    let after = if has_moved(facts, &pause) {
+        "after it had a new leader"
+    } else {
+        "although its leader was there"
+    };
     let mut summary = match pause.measure {
         WorkIndicator::RecordAge => format!("{name} wrote nothing to {place} for {time} {after}."),
         WorkIndicator::Backlog => format!("{name} read nothing from {place} for {time} {after}."),
@@ -313,8 +344,9 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
             count_of(untouched, "partition")
         );
     }
-    let during =
-        |fault: &&SeenFault| fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at);
+    let during = |fault: &&SeenFault| {
+        fault.from <= pause.at && fault.to.is_none_or(|to| to >= pause.previous_at)
+    };
     let silent = facts
         .journal
         .faults
@@ -334,7 +366,8 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
         } else {
             AdviceKind::WriteTimeout
         };
-        finding = finding.probably(format!("It probably waited for the silent broker {broker}{end}."));
+        finding =
+            finding.probably(format!("It probably waited for the silent broker {broker}{end}."));
         if stall.length() >= LONG_TIMEOUT {
             finding = finding.with_advice(advice_kind);
         }
@@ -345,10 +378,12 @@ fn describe(facts: &ReportInput, stalls: &[Stall]) -> Option<Finding> {
         .filter(during)
         .any(|fault| affects(facts, fault, &pause) && !fault.scope.brokers().is_empty())
     {
-        let cause = format!("It probably waited before it connected to broker {} again.", pause.broker);
+        let cause =
+            format!("It probably waited before it connected to broker {} again.", pause.broker);
         finding = finding.probably(cause).with_advice(AdviceKind::ReconnectBackoff);
     } else if pause.measure == WorkIndicator::Silence {
-        finding = finding.probably("It probably had records to write: before the fault it wrote steadily.");
+        finding = finding
+            .probably("It probably had records to write: before the fault it wrote steadily.");
     }
     Some(finding)
 }

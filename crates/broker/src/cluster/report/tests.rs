@@ -13,8 +13,9 @@ use super::types::FindingKind::{Duplicated, LeftOpen, Lost, Missing, NotTested, 
 use super::types::{FindingKind, Report, Verdict};
 use crate::cluster::scenario::{PlayedScenario, Scenario};
 use crate::faults::journal::{
-    ClientAction, ClientIndex, ClientName, FaultScope, JournalEvent, JournalPartition, ResponseStatus,
-    SeenAppend, SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse,
+    ClientAction, ClientIndex, ClientName, FaultScope, JournalEvent, JournalPartition,
+    ResponseStatus, SeenAppend, SeenClient, SeenCommit, SeenFault, SeenFetch, SeenLeader,
+    SeenMember, SeenResponse,
 };
 
 const IN: JournalPartition = JournalPartition { topic: Uuid([1; 16]), number: 0 };
@@ -40,8 +41,15 @@ impl History {
             })
             .to_vec();
         for (partition, topic) in [(IN, "orders"), (OUT, "invoices")] {
-            facts.logs.insert(partition, LogSummary { topic: topic.to_owned(), ..LogSummary::default() });
-            facts.journal.leaders.push(SeenLeader { at: 0, partition, leader: 1, is_internal: false });
+            facts
+                .logs
+                .insert(partition, LogSummary { topic: topic.to_owned(), ..LogSummary::default() });
+            facts.journal.leaders.push(SeenLeader {
+                at: 0,
+                partition,
+                leader: 1,
+                is_internal: false,
+            });
         }
         Self(facts)
     }
@@ -96,7 +104,11 @@ impl History {
             content: key.into(),
         }));
         let transaction = append.is_transactional.then(|| {
-            log.transactions.push(TransactionSummary { producer_id: 7, offsets: offsets.clone(), end: None });
+            log.transactions.push(TransactionSummary {
+                producer_id: 7,
+                offsets: offsets.clone(),
+                end: None,
+            });
             log.transactions.len() - 1
         });
         log.offsets.end = offsets.end;
@@ -123,7 +135,12 @@ impl History {
     }
 
     /// Writes the same record with the same timestamp on this connection.
-    fn write_equal(&mut self, connection: usize, status: ResponseStatus, producer_id: i64) -> &mut Self {
+    fn write_equal(
+        &mut self,
+        connection: usize,
+        status: ResponseStatus,
+        producer_id: i64,
+    ) -> &mut Self {
         self.append(OUT, "a", |append| {
             append.response = SeenResponse { status, connection, ..append.response };
             (append.producer_id, append.created_at_unix_ms) = (producer_id, 1);
@@ -131,7 +148,9 @@ impl History {
     }
 
     fn begin(&mut self, partition: JournalPartition, keys: &str) -> &mut Self {
-        self.append(partition, keys, |append| (append.producer_id, append.is_transactional) = (7, true))
+        self.append(partition, keys, |append| {
+            (append.producer_id, append.is_transactional) = (7, true)
+        })
     }
 
     fn marker(&mut self, partition: JournalPartition, is_commit: bool) -> &mut Self {
@@ -145,7 +164,12 @@ impl History {
     fn fail_over(&mut self, offset: i64) -> &mut Self {
         let at = self.wait(10).0.journal.now;
         for partition in [IN, OUT] {
-            self.0.journal.leaders.push(SeenLeader { at, partition, leader: 2, is_internal: false });
+            self.0.journal.leaders.push(SeenLeader {
+                at,
+                partition,
+                leader: 2,
+                is_internal: false,
+            });
         }
         let log = self.log(OUT);
         log.offsets.end = log.offsets.end.min(offset);
@@ -161,7 +185,12 @@ impl History {
     }
 
     fn fetch(&mut self, offsets: Range<i64>) -> &mut Self {
-        let fetch = SeenFetch { partition: IN, from: offsets.start, to: offsets.end, reads_committed: true };
+        let fetch = SeenFetch {
+            partition: IN,
+            from: offsets.start,
+            to: offsets.end,
+            reads_committed: true,
+        };
         self.event(Some(BILLING), ClientAction::Fetch(fetch))
     }
 
@@ -170,7 +199,12 @@ impl History {
     }
 
     fn commit_by(&mut self, client: ClientIndex, offset: i64) -> &mut Self {
-        let commit = SeenCommit { group: "g".into(), partition: IN, offset, is_by_member: client == BILLING };
+        let commit = SeenCommit {
+            group: "g".into(),
+            partition: IN,
+            offset,
+            is_by_member: client == BILLING,
+        };
         self.event(Some(client), ClientAction::Commit(commit))
     }
 
@@ -223,7 +257,8 @@ impl History {
     }
 
     fn end(&mut self) -> &mut Self {
-        (self.0.journal.clients[0].is_connected, self.0.journal.clients[0].has_ended) = (false, true);
+        (self.0.journal.clients[0].is_connected, self.0.journal.clients[0].has_ended) =
+            (false, true);
         self
     }
 
@@ -242,7 +277,8 @@ type Case = (&'static str, fn(&mut History) -> &mut History, &'static [(FindingK
 fn check(cases: &[Case]) {
     for (name, build, expected) in cases {
         let report = build(&mut History::new()).report();
-        let found: Vec<_> = report.findings.iter().map(|finding| (finding.kind, finding.count)).collect();
+        let found: Vec<_> =
+            report.findings.iter().map(|finding| (finding.kind, finding.count)).collect();
         assert_eq!(found, *expected, "{name}: {report}");
         assert_eq!(report.gaps, [""; 0], "{name}");
     }
@@ -251,8 +287,16 @@ fn check(cases: &[Case]) {
 #[test]
 fn check_03_lost_needs_an_acknowledgement_or_acks_0() {
     let cases: &[Case] = &[
-        ("acknowledged", |h| h.write("ab", 1, true).write("cde", 1, true).fail_over(2), &[(Lost, 3)]),
-        ("overwritten", |h| h.write("ab", 1, true).fail_over(0).write("cde", 1, true), &[(Lost, 2)]),
+        (
+            "acknowledged",
+            |h| h.write("ab", 1, true).write("cde", 1, true).fail_over(2),
+            &[(Lost, 3)],
+        ),
+        (
+            "overwritten",
+            |h| h.write("ab", 1, true).fail_over(0).write("cde", 1, true),
+            &[(Lost, 2)],
+        ),
         ("acks=0", |h| h.write("ab", 0, false).fail_over(0), &[(Lost, 2)]),
         ("kept", |h| h.write("ab", 1, true).fail_over(2), &[]),
         ("no response", |h| h.write("ab", 1, false).fail_over(0).write("ab", 1, true), &[]),
@@ -275,13 +319,21 @@ fn check_03_lost_needs_an_acknowledgement_or_acks_0() {
 
 #[test]
 fn check_03_loss_names_offsets_cause_and_setting() {
-    let report =
-        History::new().write("ab", 1, true).write("cd", 1, true).write("e", 1, true).fail_over(2).report();
+    let report = History::new()
+        .write("ab", 1, true)
+        .write("cd", 1, true)
+        .write("e", 1, true)
+        .fail_over(2)
+        .report();
     let expected = [
         "billing (librdkafka 2.16) lost 3 acknowledged records: invoices-0, offsets 2 to 4.",
-        "It sends with acks=1, so broker 1 acknowledged them before a follower had them. Set acks=all.",
+        "It sends with acks=1, so broker 1 acknowledged them before a follower had them. Set \
+         acks=all.",
     ];
-    assert_eq!((report.lines(), report.verdict), (expected.map(str::to_owned).to_vec(), Verdict::Failed));
+    assert_eq!(
+        (report.lines(), report.verdict),
+        (expected.map(str::to_owned).to_vec(), Verdict::Failed)
+    );
 }
 
 #[test]
@@ -305,7 +357,11 @@ fn check_04_twice_needs_a_lost_response() {
             &[(Duplicated, 1)],
         ),
         ("next sequence", |h| h.write_equal(1, Lost, 7).write_equal(2, Acknowledged, 7), &[]),
-        ("response on its way", |h| h.write_equal(1, Pending, -1).write_equal(2, Acknowledged, -1), &[]),
+        (
+            "response on its way",
+            |h| h.write_equal(1, Pending, -1).write_equal(2, Acknowledged, -1),
+            &[],
+        ),
         ("equal on one connection", |h| h.write_equal(1, Lost, -1).write_equal(1, Lost, -1), &[]),
         ("no retry", |h| h.write("ab", 1, false).write("cd", 1, true), &[]),
         ("equal on purpose", |h| h.write("a", 1, true).write("a", 1, true), &[]),
@@ -324,7 +380,11 @@ fn check_04_twice_needs_a_lost_response() {
 fn check_05_skipped_counts_data_that_no_client_got() {
     check(&[
         ("commit too far", |h| h.feed("ab").feed("cde").fetch(0..2).commit(5), &[(Skipped, 3)]),
-        ("reset to the end", |h| h.fetch(0..0).feed("abc").look_up().fetch(3..3).commit(3), &[(Skipped, 3)]),
+        (
+            "reset to the end",
+            |h| h.fetch(0..0).feed("abc").look_up().fetch(3..3).commit(3),
+            &[(Skipped, 3)],
+        ),
         ("all sent", |h| h.feed("abc").fetch(0..3).commit(3), &[]),
         ("not committed", |h| h.fetch(0..0).feed("abc").look_up().fetch(3..3), &[]),
         (
@@ -332,11 +392,23 @@ fn check_05_skipped_counts_data_that_no_client_got() {
             |h| h.feed("abc").look_up().fetch(3..3).feed("d").fetch(3..4).commit(4),
             &[],
         ),
-        ("seek", |h| h.feed("a").feed("bc").feed("d").look_up().fetch(0..1).fetch(3..4).commit(4), &[]),
+        (
+            "seek",
+            |h| h.feed("a").feed("bc").feed("d").look_up().fetch(0..1).fetch(3..4).commit(4),
+            &[],
+        ),
         ("marker", |h| h.begin(IN, "ab").marker(IN, true).fetch(0..2).commit(3), &[]),
         ("aborted", |h| h.fetch(0..0).begin(IN, "ab").marker(IN, false).commit(3), &[]),
-        ("retention", |h| h.fetch(0..0).feed("ab").delete_before(IN, 2).look_up().fetch(2..2).commit(2), &[]),
-        ("operator", |h| h.fetch(0..0).feed("abc").commit_by(TOOL, 3).look_up().fetch(3..3).commit(3), &[]),
+        (
+            "retention",
+            |h| h.fetch(0..0).feed("ab").delete_before(IN, 2).look_up().fetch(2..2).commit(2),
+            &[],
+        ),
+        (
+            "operator",
+            |h| h.fetch(0..0).feed("abc").commit_by(TOOL, 3).look_up().fetch(3..3).commit(3),
+            &[],
+        ),
     ]);
 }
 
@@ -345,7 +417,9 @@ fn check_06_missing_keys_name_their_cause() {
     let (mut reset, mut open) = (History::new(), History::new());
     reset.expect_keys().fetch(0..0).feed("abc").look_up().fetch(3..3);
     open.expect_keys().feed("a").fetch(0..1).begin(OUT, "a").commit(1);
-    for (history, text) in [(reset, "had no valid offset"), (open, "transaction that was not committed")] {
+    for (history, text) in
+        [(reset, "had no valid offset"), (open, "transaction that was not committed")]
+    {
         let report = history.report();
         let missing = report.findings.iter().find(|finding| finding.kind == Missing).unwrap();
         assert!(missing.cause.as_ref().unwrap().contains(text), "{missing:?}");
@@ -357,7 +431,11 @@ fn check_06_keys_are_compared_in_committed_records() {
     check(&[
         ("all there", |h| h.expect_keys().feed("aab").write("baxa", -1, true), &[]),
         ("missing", |h| h.expect_keys().feed("abc").write("b", -1, true), &[(Missing, 2)]),
-        ("aborted output", |h| h.expect_keys().feed("a").begin(OUT, "a").marker(OUT, false), &[(Missing, 1)]),
+        (
+            "aborted output",
+            |h| h.expect_keys().feed("a").begin(OUT, "a").marker(OUT, false),
+            &[(Missing, 1)],
+        ),
         (
             "aborted input",
             |h| h.expect_keys().feed("a").begin(IN, "b").marker(IN, false).write("a", -1, true),
@@ -372,7 +450,12 @@ fn check_06_keys_are_compared_in_committed_records() {
         (
             "aborted and repeated",
             |h| {
-                h.expect_keys().feed("a").begin(OUT, "a").marker(OUT, false).begin(OUT, "a").marker(OUT, true)
+                h.expect_keys()
+                    .feed("a")
+                    .begin(OUT, "a")
+                    .marker(OUT, false)
+                    .begin(OUT, "a")
+                    .marker(OUT, true)
             },
             &[],
         ),
@@ -389,7 +472,11 @@ fn check_06_repeated_key_does_not_hide_a_loss() {
         ("a", Verdict::Failed, Some("2 records fewer")),
     ] {
         let report = History::new().expect_keys().feed("aaabb").write(output, -1, true).report();
-        assert_eq!((report.verdict, report.gaps.len()), (verdict, gap.iter().len()), "{output}: {report}");
+        assert_eq!(
+            (report.verdict, report.gaps.len()),
+            (verdict, gap.iter().len()),
+            "{output}: {report}"
+        );
         assert!(gap.is_none_or(|gap| report.gaps[0].contains(gap)), "{output}: {report}");
     }
 }
@@ -401,7 +488,11 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
     }
     check(&[
         ("writer", |h| write_old(h.work(0).dead_host().wait(29_990)), &[(Stalled, 30_000)]),
-        ("reader", |h| h.work(0).feed("f").dead_host().wait(4_990).fetch(5..6), &[(Stalled, 5_000)]),
+        (
+            "reader",
+            |h| h.work(0).feed("f").dead_host().wait(4_990).fetch(5..6),
+            &[(Stalled, 5_000)],
+        ),
         ("quick", |h| write_old(h.work(0).dead_host().wait(500)), &[]),
         ("nothing to read", |h| h.work(0).dead_host().wait(30_000).feed("f").fetch(5..6), &[]),
         ("always slow", |h| h.work(20_000).dead_host().wait(30_000).write("f", -1, true), &[]),
@@ -420,7 +511,11 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
             &[],
         ),
         ("no fault", |h| write_old(h.work(0).wait(30_000)), &[]),
-        ("outage", |h| write_old(h.work(0).fault(FaultScope::AllBrokers, Some(10_000)).wait(10_500)), &[]),
+        (
+            "outage",
+            |h| write_old(h.work(0).fault(FaultScope::AllBrokers, Some(10_000)).wait(10_500)),
+            &[],
+        ),
         (
             "open input",
             |h| h.work(0).begin(IN, "f").dead_host().wait(9_000).marker(IN, true).fetch(5..7),
@@ -431,9 +526,17 @@ fn check_07_stall_counts_from_when_the_cluster_could_serve() {
 
 #[test]
 fn check_07_only_a_black_hole_is_reported_as_a_silent_broker() {
-    for (scope, is_silent) in [(FaultScope::BlackHole(1), true), (FaultScope::NotRunning(1), false)] {
+    for (scope, is_silent) in [(FaultScope::BlackHole(1), true), (FaultScope::NotRunning(1), false)]
+    {
         let mut history = History::new();
-        history.work(0).feed("f").fault(scope, None).wait(990).fail_over(i64::MAX).wait(4_990).fetch(5..6);
+        history
+            .work(0)
+            .feed("f")
+            .fault(scope, None)
+            .wait(990)
+            .fail_over(i64::MAX)
+            .wait(4_990)
+            .fetch(5..6);
         let cause = history.report().findings[0].cause.clone().unwrap_or_default();
         assert_eq!(cause.contains("the silent broker 1"), is_silent, "{cause}");
     }
@@ -465,10 +568,17 @@ fn check_07_work_of_a_slow_reader_is_no_stall() {
             |h| read_slowly(h).dead_host().wait(46_990).fetch(64..65),
             &[(Stalled, 30_000)],
         ),
-        ("busy with another partition", |h| read_other(read_backlog(h).wait(5_000), 1).fetch(55..56), &[]),
+        (
+            "busy with another partition",
+            |h| read_other(read_backlog(h).wait(5_000), 1).fetch(55..56),
+            &[],
+        ),
         (
             "its output has ended",
-            |h| read_other(read_backlog(h).write(&"a".repeat(50), -1, true).wait(5_000), 1).fetch(55..56),
+            |h| {
+                read_other(read_backlog(h).write(&"a".repeat(50), -1, true).wait(5_000), 1)
+                    .fetch(55..56)
+            },
             &[(Stalled, 4_019)],
         ),
         (
@@ -493,13 +603,25 @@ fn check_08_left_open_spares_what_a_fault_has_caused() {
             &[],
         ),
         ("open at the end", |h| h.begin(OUT, "a").wait(100).end(), &[(LeftOpen, 100)]),
-        ("timed out", |h| h.begin(OUT, "a").crash().wait(59_800).marker(OUT, false), &[(LeftOpen, 60_000)]),
+        (
+            "timed out",
+            |h| h.begin(OUT, "a").crash().wait(59_800).marker(OUT, false),
+            &[(LeftOpen, 60_000)],
+        ),
         ("in progress", |h| h.begin(OUT, "a").wait(100), &[]),
         ("aborted by its successor", |h| h.begin(OUT, "a").crash().marker(OUT, false), &[]),
-        ("cut", |h| h.begin(OUT, "a").fault(FaultScope::Client("billing".to_owned()), None).wait(9_000), &[]),
+        (
+            "cut",
+            |h| h.begin(OUT, "a").fault(FaultScope::Client("billing".to_owned()), None).wait(9_000),
+            &[],
+        ),
         (
             "marker on its way",
-            |h| h.begin(OUT, "a").event(Some(BILLING), ClientAction::EndTransaction { producer_id: 7 }).end(),
+            |h| {
+                h.begin(OUT, "a")
+                    .event(Some(BILLING), ClientAction::EndTransaction { producer_id: 7 })
+                    .end()
+            },
             &[],
         ),
     ]);
@@ -526,14 +648,25 @@ fn check_09_verdict_passes_only_with_all_evidence() {
 #[test]
 fn check_09_limits_decide_whether_twice_and_stalled_fail() {
     let mut history = History::new();
-    history.work(0).write("f", 1, false).write("f", 1, true).feed("f").dead_host().wait(4_990).fetch(5..6);
+    history
+        .work(0)
+        .write("f", 1, false)
+        .write("f", 1, true)
+        .feed("f")
+        .dead_host()
+        .wait(4_990)
+        .fetch(5..6);
     let mut verdict = |is_exactly_once, max_stall: Option<u64>| {
         history.0.expected.is_exactly_once = is_exactly_once;
         history.0.expected.max_stall = max_stall.map(Duration::from_secs);
         history.report().verdict
     };
-    let verdicts =
-        [verdict(false, None), verdict(false, Some(5)), verdict(false, Some(4)), verdict(true, None)];
+    let verdicts = [
+        verdict(false, None),
+        verdict(false, Some(5)),
+        verdict(false, Some(4)),
+        verdict(true, None),
+    ];
     assert_eq!(verdicts, [Verdict::Slow, Verdict::Slow, Verdict::Failed, Verdict::Failed]);
 }
 

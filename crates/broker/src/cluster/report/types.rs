@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::scenario::PlayedScenario;
 use crate::faults::journal::ClientName;
 
-/// The lost records, duplicates and stalls of a cluster's clients. See [`EmbeddedCluster::report`](crate::EmbeddedCluster::report).
+/// The lost records, duplicates and stalls of a cluster's clients. See
+/// [`EmbeddedCluster::report`](crate::EmbeddedCluster::report).
 ///
 /// Times that end with `_ms` are milliseconds since the journal started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +59,8 @@ pub struct Finding {
     pub fails: bool,
     /// The client, if the cluster knows it.
     pub client: Option<ClientName>,
-    /// The number of records or keys. Milliseconds for [`FindingKind::Stalled`] and [`FindingKind::LeftOpen`].
+    /// The number of records or keys. Milliseconds for [`FindingKind::Stalled`] and
+    /// [`FindingKind::LeftOpen`].
     pub count: u64,
     /// What happened, in one sentence.
     pub summary: String,
@@ -83,7 +85,8 @@ pub enum FindingKind {
     Skipped,
     /// Keys of an input never reached the output.
     Missing,
-    /// Records were written again after a lost response, or keys are more often in the output than in the input.
+    /// Records were written again after a lost response, or keys are more often in the output than
+    /// in the input.
     Duplicated,
     /// A client did not work although the cluster could serve it.
     Stalled,
@@ -186,7 +189,8 @@ pub struct ClientRate {
 }
 
 impl Report {
-    /// Whether the report has passed: no finding fails, all scenarios were tested, and no evidence is missing.
+    /// Whether the report has passed: no finding fails, all scenarios were tested, and no evidence
+    /// is missing.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.verdict <= Verdict::Slow

@@ -15,7 +15,8 @@ struct Loss {
     brokers: BTreeSet<i32>,
 }
 
-/// Finds records that were acknowledged, or received with acks=0, and that the leader does not have.
+/// Finds records that were acknowledged, or received with acks=0, and that the leader does not
+/// have.
 pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> {
     let mut losses = BTreeMap::<(ClientIndex, i16), Loss>::new();
     let last_election: BTreeMap<_, _> =
@@ -28,7 +29,9 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
                 let Some(log) = facts.logs.get(&append.partition) else { continue };
                 match log.has_kept(append) {
                     Some(false) => {}
-                    None if append.acks >= 0 && last_election.get(&append.partition) > Some(&event.at) => {
+                    None if append.acks >= 0
+                        && last_election.get(&append.partition) > Some(&event.at) =>
+                    {
                         unknown += append.records();
                         continue;
                     }
@@ -52,10 +55,14 @@ pub(super) fn lost(facts: &ReportInput, gaps: &mut Vec<String>) -> Vec<Finding> 
     if unknown > 0 {
         let records = count_of(unknown, "record");
         gaps.push(format!(
-            "retention or compaction has removed the offsets of {records} that a new leader may have lost"
+            "retention or compaction has removed the offsets of {records} that a new leader may \
+             have lost"
         ));
     }
-    losses.into_iter().map(|((client, acks), loss)| describe_loss(facts, client, acks, loss)).collect()
+    losses
+        .into_iter()
+        .map(|((client, acks), loss)| describe_loss(facts, client, acks, loss))
+        .collect()
 }
 
 fn describe_loss(facts: &ReportInput, client: ClientIndex, acks: i16, loss: Loss) -> Finding {
@@ -67,14 +74,19 @@ fn describe_loss(facts: &ReportInput, client: ClientIndex, acks: i16, loss: Loss
     let brokers = format!("broker {}", ids.join(" and "));
     match acks {
         0 => finding
-            .because(format!("It sends with acks=0, so it did not learn that the records for {brokers} were not kept."))
+            .because(format!(
+                "It sends with acks=0, so it did not learn that the records for {brokers} were \
+                not kept."
+            ))
             .with_advice(AdviceKind::AcksAll),
         1 => finding
-            .because(format!("It sends with acks=1, so {brokers} acknowledged them before a follower had them."))
+            .because(format!(
+                "It sends with acks=1, so {brokers} acknowledged them before a follower had them."
+            ))
             .with_advice(AdviceKind::AcksAll),
         _ => finding.because(
-            "It sends with acks=all, so the cause is in the cluster: check the topic's replicas, min.insync.replicas and \
-             unclean.leader.election.enable.",
+            "It sends with acks=all, so the cause is in the cluster: check the topic's replicas, \
+             min.insync.replicas and unclean.leader.election.enable.",
         ),
     }
 }
@@ -88,9 +100,11 @@ struct WrittenRecord<'a> {
     is_in_doubt: bool,
 }
 
-/// Finds records that the log has kept without an acknowledgement, and that their client wrote again.
+/// Finds records that the log has kept without an acknowledgement, and that their client wrote
+/// again.
 ///
-/// A retry can have other batches, timestamps and partitions, so records are compared by their content.
+/// A retry can have other batches, timestamps and partitions, so records are compared by their
+/// content.
 pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
     let acknowledged: BTreeSet<_> = facts
         .appends()
@@ -99,35 +113,49 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
         .collect();
     let mut by_content = HashMap::<_, Vec<WrittenRecord<'_>>>::new();
     for (event, append) in facts.appends().filter(|(_, append)| !append.is_duplicate) {
-        let (Some(client), Some(log)) = (event.client, facts.logs.get(&append.partition)) else { continue };
+        let (Some(client), Some(log)) = (event.client, facts.logs.get(&append.partition)) else {
+            continue;
+        };
         let offsets = *append.offsets.start()..append.offsets.end() + 1;
         if log.has_kept(append) != Some(true)
             || !log.batches_in(offsets.clone()).all(|batch| log.is_committed(batch))
         {
             continue;
         }
-        let is_in_doubt = append.is_in_doubt() && !acknowledged.contains(&(append.partition, offsets.start));
+        let is_in_doubt =
+            append.is_in_doubt() && !acknowledged.contains(&(append.partition, offsets.start));
         for record in log.records_in(offsets) {
-            let copies = by_content.entry((client, append.partition.topic, record.content)).or_default();
+            let copies =
+                by_content.entry((client, append.partition.topic, record.content)).or_default();
             copies.push(WrittenRecord { event, append, record, is_in_doubt });
         }
     }
     let mut repeated = BTreeMap::<(ClientIndex, bool), Vec<Evidence>>::new();
     for ((client, ..), copies) in &by_content {
         for WrittenRecord { event, append, record, .. } in retries(facts, copies) {
-            let place = facts.place(append.partition, Some(record.offset..record.offset + 1), Some(event.at));
+            let place = facts.place(
+                append.partition,
+                Some(record.offset..record.offset + 1),
+                Some(event.at),
+            );
             repeated.entry((*client, append.producer_id >= 0)).or_default().push(place);
         }
     }
     let findings = repeated.into_iter().map(|((client, is_idempotent), places)| {
         let (name, count, places) = (facts.name(client), places.len() as u64, join_places(places));
-        let summary = format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
+        let summary =
+            format!("{name} wrote {} twice: {}.", count_of(count, "record"), name_places(&places));
         let finding = Finding::new(FindingKind::Duplicated, Some(name), count, summary).at(places);
         let finding = finding.failing(facts.expected.is_exactly_once);
         if is_idempotent {
-            finding.because("It got no acknowledgement, and sent them again with another producer id, epoch or sequence number.")
+            finding.because(
+                "It got no acknowledgement, and sent them again with another producer id, epoch \
+                or sequence number.",
+            )
         } else {
-            finding.because("It got no acknowledgement, and sent them again without idempotence.").with_advice(AdviceKind::Idempotence)
+            finding
+                .because("It got no acknowledgement, and sent them again without idempotence.")
+                .with_advice(AdviceKind::Idempotence)
         }
     });
     findings.collect()
@@ -135,13 +163,15 @@ pub(super) fn written_twice(facts: &ReportInput) -> Vec<Finding> {
 
 /// Returns the copies of one content that repeat an earlier copy without an acknowledgement.
 fn retries<'a>(facts: &ReportInput, copies: &[WrittenRecord<'a>]) -> Vec<WrittenRecord<'a>> {
-    // A client that repeats a record that was not in doubt sends equal records on purpose. Only the timestamp then marks a retry.
+    // A client that repeats a record that was not in doubt sends equal records on purpose. Only the
+    // timestamp then marks a retry.
     let is_common = copies.iter().rev().skip(1).any(|copy| !copy.is_in_doubt);
     let mut waiting = HashMap::<Option<i64>, VecDeque<WrittenRecord<'a>>>::new();
     let mut retries = Vec::new();
     for copy in copies {
         let originals = waiting.entry(is_common.then_some(copy.record.timestamp)).or_default();
-        if let Some(original) = originals.pop_front_if(|original| can_repeat(copy.append, original.append))
+        if let Some(original) =
+            originals.pop_front_if(|original| can_repeat(copy.append, original.append))
             && !facts.has_crashed(copy.event.client, original.event.at, copy.event.at)
         {
             retries.push(*copy);

@@ -13,7 +13,8 @@ use super::runner::{EarlyEnd, ScenarioRunner, not_tested};
 use crate::faults::journal::{ClientRole, CoordinatorKey, FaultScope, JournalStatus, Work};
 use crate::faults::{FaultGuard, Intercept, InterceptAction, Undo};
 
-/// How long the host stays dead at most. This exceeds the timeouts of the common libraries: librdkafka waits 60 s.
+/// How long the host stays dead at most. This exceeds the timeouts of the common libraries:
+/// librdkafka waits 60 s.
 const DEAD_HOST_HOLD: Duration = Duration::from_secs(70);
 const STALE_METADATA_HOLD: Duration = Duration::from_secs(15);
 const OUTAGE_HOLD: Duration = Duration::from_secs(10);
@@ -52,7 +53,8 @@ impl ScenarioRunner<'_> {
             self.start_program();
             return not_tested("the cluster has only one bootstrap address");
         };
-        // Clients that are already connected know the other brokers already. The journal may not have seen them yet.
+        // Clients that are already connected know the other brokers already. The journal may not
+        // have seen them yet.
         let connected = self.cluster.clients.connected_ids();
         let silence = self.cluster.black_hole(first)?;
         let silent_at = self.now();
@@ -85,12 +87,16 @@ impl ScenarioRunner<'_> {
         work.retain(is_write);
         let (leader, touched) = self.choose_leader(&work)?;
         let (held, held_at) = (self.hold_replication(leader, &work), self.now());
-        let is_hurt = |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
-        // The first write may be the marker of a transaction. The client then waits for it, and sends no record.
+        let is_hurt =
+            |work: &Work| is_write(work) && work.broker == leader && work.last_at > held_at;
+        // The first write may be the marker of a transaction. The client then waits for it, and
+        // sends no record.
         let holds_a_write = || {
             touched
                 .iter()
-                .filter_map(|work| self.cluster.leader_replica(&self.topic_of(work), work.partition.number))
+                .filter_map(|work| {
+                    self.cluster.leader_replica(&self.topic_of(work), work.partition.number)
+                })
                 .any(|replica| replica.reader().log_end_offset() > replica.high_watermark())
         };
         let is_needed = |status: &JournalStatus| status.work.iter().any(is_hurt) || holds_a_write();
@@ -101,7 +107,9 @@ impl ScenarioRunner<'_> {
             has_need = self.wait_for_need(is_needed).await;
         }
         if !has_need {
-            return not_tested(format!("no client wrote to broker {leader} while it had no followers"));
+            return not_tested(format!(
+                "no client wrote to broker {leader} while it had no followers"
+            ));
         }
         let since = self.kill(leader)?;
         self.wait_for_failover(leader).await?;
@@ -109,21 +117,25 @@ impl ScenarioRunner<'_> {
         self.finish(&touched, since).await
     }
 
-    /// Keeps the new records of the written topics from the followers of `leader`. A cut of its network would also stop the commits and the
-    /// input of the client, which would then have nothing to write.
+    /// Keeps the new records of the written topics from the followers of `leader`. A cut of its
+    /// network would also stop the commits and the input of the client, which would then have
+    /// nothing to write.
     fn hold_replication(&self, leader: i32, work: &[Work]) -> FaultGuard {
         let topics: BTreeMap<_, _> =
             work.iter().map(|work| (work.partition.topic, self.topic_of(work))).collect();
         let partitions: Vec<(String, i32)> = topics
             .values()
             .flat_map(|topic| {
-                (0..self.cluster.partition_count(topic).unwrap_or(0)).map(|number| (topic.clone(), number))
+                (0..self.cluster.partition_count(topic).unwrap_or(0))
+                    .map(|number| (topic.clone(), number))
             })
             .collect();
         let (intercepts, brokers) = (Arc::clone(&self.cluster.intercepts), vec![leader]);
         let set = move |broker| {
             for (topic, number) in &partitions {
-                intercepts.partitions.change(topic, *number, |mocked| mocked.unreplicated_on = broker);
+                intercepts
+                    .partitions
+                    .change(topic, *number, |mocked| mocked.unreplicated_on = broker);
             }
         };
         set(Some(leader));
@@ -138,14 +150,17 @@ impl ScenarioRunner<'_> {
 
     pub(super) async fn lost_acknowledgements(&mut self) -> Result<(), EarlyEnd> {
         let awaits_response = |work: &Work| is_write(work) && work.acks != 0;
-        let mut work = self.wait_for_work("waited for acknowledgements from", awaits_response).await?;
+        let mut work =
+            self.wait_for_work("waited for acknowledgements from", awaits_response).await?;
         work.retain(awaits_response);
         let mut since = None;
         for _ in 0..LOST_RESPONSES {
             let topics: Vec<_> = work.iter().map(|work| self.topic_of(work)).collect();
-            let intercept =
-                Intercept::on(ApiKey::Produce).topic(self.choose(topics).unwrap_or_default()).times(1);
-            let fault = self.cluster.intercept(intercept, InterceptAction::disconnect_after_handling())?;
+            let intercept = Intercept::on(ApiKey::Produce)
+                .topic(self.choose(topics).unwrap_or_default())
+                .times(1);
+            let fault =
+                self.cluster.intercept(intercept, InterceptAction::disconnect_after_handling())?;
             if !self.wait_for_need(|_| fault.hits() > Some(0)).await {
                 break;
             }
@@ -154,7 +169,9 @@ impl ScenarioRunner<'_> {
             sleep(RETRY_PAUSE).await;
             self.hold_until_recovered(RESTART_HOLD, &work, hit_at).await;
         }
-        let Some(since) = since else { return not_tested("no client wrote after the fault had begun") };
+        let Some(since) = since else {
+            return not_tested("no client wrote after the fault had begun");
+        };
         self.finish(&work, since).await
     }
 
@@ -178,19 +195,25 @@ impl ScenarioRunner<'_> {
     pub(super) async fn stale_metadata(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
         let status = self.status();
-        let asked = work.iter().filter_map(|work| status.clients.get(work.client.0)?.metadata_broker);
-        let stale =
-            self.choose(asked).or_else(|| self.cluster.running().first().copied()).unwrap_or_default();
+        let asked =
+            work.iter().filter_map(|work| status.clients.get(work.client.0)?.metadata_broker);
+        let stale = self
+            .choose(asked)
+            .or_else(|| self.cluster.running().first().copied())
+            .unwrap_or_default();
         // A client that keeps its connection to the stale broker asks it again.
-        let elsewhere: Vec<Work> = work.iter().filter(|work| work.broker != stale).copied().collect();
-        let (leader, touched) = self.choose_leader(if elsewhere.is_empty() { &work } else { &elsewhere })?;
+        let elsewhere: Vec<Work> =
+            work.iter().filter(|work| work.broker != stale).copied().collect();
+        let (leader, touched) =
+            self.choose_leader(if elsewhere.is_empty() { &work } else { &elsewhere })?;
         let frozen = self.cluster.registry.cluster_state();
         let freeze = InterceptAction::change::<MetadataRequest>(move |response| {
             for topic in &mut response.topics {
                 for partition in &mut topic.partitions {
                     let name = topic.name.as_deref().unwrap_or_default();
                     if let Some(old) = frozen.partition(name, partition.partition_index) {
-                        (partition.leader_id, partition.leader_epoch) = (old.leader, old.leader_epoch);
+                        (partition.leader_id, partition.leader_epoch) =
+                            (old.leader, old.leader_epoch);
                         partition.isr_nodes.clone_from(&old.isr);
                     }
                 }
@@ -213,8 +236,11 @@ impl ScenarioRunner<'_> {
         if self.cluster.running().len() < 2 {
             return not_tested("no other broker can become the coordinator");
         }
-        let api =
-            if matches!(commit.of, CoordinatorKey::Group(_)) { ApiKey::OffsetCommit } else { ApiKey::EndTxn };
+        let api = if matches!(commit.of, CoordinatorKey::Group(_)) {
+            ApiKey::OffsetCommit
+        } else {
+            ApiKey::EndTxn
+        };
         let held = self
             .cluster
             .intercept(Intercept::on(api).broker(commit.broker), InterceptAction::lose_request())?;
@@ -232,13 +258,14 @@ impl ScenarioRunner<'_> {
 
     pub(super) async fn outage(&mut self) -> Result<(), EarlyEnd> {
         let work = self.wait_for_any_work().await?;
-        // During the outage, the input topic is unavailable too. So a program that writes only what it reads must have a write in flight,
-        // or none of its writes fails.
+        // During the outage, the input topic is unavailable too. So a program that writes only what
+        // it reads must have a write in flight, or none of its writes fails.
         let mut held = None;
         // Earlier writes count too: a busy program may only have fetched since the scenario began.
         if self.status().work.iter().any(is_write) {
-            let fault =
-                self.cluster.intercept(Intercept::on(ApiKey::Produce), InterceptAction::lose_request())?;
+            let fault = self
+                .cluster
+                .intercept(Intercept::on(ApiKey::Produce), InterceptAction::lose_request())?;
             self.wait_for_need(|_| fault.hits() > Some(0)).await;
             held = Some(fault);
         }

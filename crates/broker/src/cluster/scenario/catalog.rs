@@ -15,23 +15,28 @@ use crate::faults::journal::ClientName;
 pub enum Scenario {
     /// The packets of a leader's host vanish, until the client uses the new leader, or for 70 s.
     DeadHost,
-    /// The first bootstrap address is silent before the program starts. Start the client while this scenario plays, for example by passing
-    /// both to `tokio::join!`, the scenario first. If the program creates topics with three replicas, the cluster needs four brokers.
+    /// The first bootstrap address is silent before the program starts. Start the client while this
+    /// scenario plays, for example by passing both to `tokio::join!`, the scenario first. If the
+    /// program creates topics with three replicas, the cluster needs four brokers.
     DeadBootstrapHost,
-    /// A leader is cut off from its followers, acknowledges the writes that need no replication, and is killed.
+    /// A leader is cut off from its followers, acknowledges the writes that need no replication,
+    /// and is killed.
     UnreplicatedLeaderDies,
     /// Writes succeed, and the connection closes before their responses.
     LostAcknowledgements,
     /// Each broker stops and returns in turn.
     RollingRestart,
-    /// One broker's metadata stays behind while leaders move, until the client uses the new leaders, or for 15 s.
+    /// One broker's metadata stays behind while leaders move, until the client uses the new
+    /// leaders, or for 15 s.
     StaleMetadata,
     /// The coordinator of the group or transaction is killed during a commit.
     CoordinatorDies,
-    /// Another member, with the group's protocol and subscription, joins, holds partitions without reading for 2 s, and leaves.
+    /// Another member, with the group's protocol and subscription, joins, holds partitions without
+    /// reading for 2 s, and leaves.
     Rebalance,
-    /// Just after a commit, while its writes are held, the client is [cut](crate::EmbeddedCluster::cut_client) permanently. The cluster
-    /// expires the dead member at once. Give each instance of the program its own `client.id`.
+    /// Just after a commit, while its writes are held, the client is
+    /// [cut](crate::EmbeddedCluster::cut_client) permanently. The cluster expires the dead member
+    /// at once. Give each instance of the program its own `client.id`.
     ClientCrashes,
     /// All brokers are away for 10 s. If the client writes, that begins during a write.
     Outage,
@@ -67,16 +72,18 @@ impl Scenario {
     fn texts(self) -> (&'static str, &'static str) {
         match self {
             Self::DeadHost => ("dead-host", "the packets of a leader's host vanish"),
-            Self::DeadBootstrapHost => {
-                ("dead-bootstrap-host", "the first bootstrap address is silent before the program starts")
-            }
+            Self::DeadBootstrapHost => (
+                "dead-bootstrap-host",
+                "the first bootstrap address is silent before the program starts",
+            ),
             Self::UnreplicatedLeaderDies => (
                 "unreplicated-leader-dies",
                 "a leader is cut from its followers, acknowledges what it may, and is killed",
             ),
-            Self::LostAcknowledgements => {
-                ("lost-acknowledgements", "writes succeed, and the connection closes before their responses")
-            }
+            Self::LostAcknowledgements => (
+                "lost-acknowledgements",
+                "writes succeed, and the connection closes before their responses",
+            ),
             Self::RollingRestart => ("rolling-restart", "each broker stops and returns in turn"),
             Self::StaleMetadata => {
                 ("stale-metadata", "one broker's metadata stays behind while leaders move")
@@ -87,9 +94,10 @@ impl Scenario {
             Self::Rebalance => {
                 ("rebalance", "another member joins, holds partitions without reading, and leaves")
             }
-            Self::ClientCrashes => {
-                ("client-crashes", "the client crashes just after a commit, while its writes are held")
-            }
+            Self::ClientCrashes => (
+                "client-crashes",
+                "the client crashes just after a commit, while its writes are held",
+            ),
             Self::Outage => ("outage", "all brokers are away for 10 s"),
         }
     }

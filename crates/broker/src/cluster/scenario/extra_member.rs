@@ -13,18 +13,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::EmbeddedCluster;
 use crate::coordinator::group::{
-    ConsumerHeartbeat, GroupDescription, JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup,
-    decode_embedded, encode_embedded,
+    ConsumerHeartbeat, GroupDescription, JoinGroup, JoinResult, LeavingMember, MemberInGeneration,
+    SyncGroup, decode_embedded, encode_embedded,
 };
 use crate::node::BrokerContext;
 use crate::tasks::random_uuid;
 
-/// A client id that sorts first. Assignors sort the members by id, so this member gets a partition even if the topic has only one.
+/// A client id that sorts first. Assignors sort the members by id, so this member gets a partition
+/// even if the topic has only one.
 const CLIENT_ID: &str = "0-milena-scenario";
 const CLIENT_HOST: &str = "/127.0.0.1";
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long it waits for partitions in a stable group. With the cooperative protocols, they come after the others' next heartbeat.
+/// How long it waits for partitions in a stable group. With the cooperative protocols, they come
+/// after the others' next heartbeat.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why a visit has tested nothing. It completes a sentence about the extra member.
@@ -34,16 +36,21 @@ fn refused(code: ErrorCode) -> String {
     format!("was refused with {code}")
 }
 
-/// Returns the subscription of a new member that runs the same program as the member with this `metadata`.
+/// Returns the subscription of a new member that runs the same program as the member with this
+/// `metadata`.
 ///
-/// It keeps the version: the cooperative leader of librdkafka crashes on version 0, which has no list of owned partitions.
+/// It keeps the version: the cooperative leader of librdkafka crashes on version 0, which has no
+/// list of owned partitions.
 fn copy_subscription(protocol: &str, metadata: &Bytes) -> Option<Bytes> {
     let version = i16::from_be_bytes(*metadata.first_chunk::<2>()?);
-    let Some(ConsumerProtocolSubscription { topics, user_data, .. }) = decode_embedded(metadata) else {
-        // Faust and kafka-go label the fields of version 0 with a later version. Their leaders can read what their members write.
+    let Some(ConsumerProtocolSubscription { topics, user_data, .. }) = decode_embedded(metadata)
+    else {
+        // Faust and kafka-go label the fields of version 0 with a later version. Their leaders can
+        // read what their members write.
         return Some(metadata.clone());
     };
-    // Do not copy the user data of a sticky assignor, because it lists the partitions of the other member.
+    // Do not copy the user data of a sticky assignor, because it lists the partitions of the other
+    // member.
     let user_data = match protocol {
         // Sarama's leader fails on empty user data here. A new member of sarama or Java sends null.
         "sticky" => None,
@@ -74,9 +81,8 @@ impl LeaveTimer {
         }
         match self.assigned_at {
             Some(at) => (at.elapsed() >= self.hold).then_some(Ok(())),
-            None => {
-                (self.joined_at.elapsed() >= ASSIGNMENT_TIMEOUT).then(|| Err("got no partition".to_owned()))
-            }
+            None => (self.joined_at.elapsed() >= ASSIGNMENT_TIMEOUT)
+                .then(|| Err("got no partition".to_owned())),
         }
     }
 }
@@ -85,7 +91,14 @@ impl ExtraMember<'_> {
     pub(super) async fn visit(&self, limit: Duration) -> VisitResult {
         let visit = async {
             let broker = self.cluster.group_coordinator(self.group).map_err(refused)?;
-            match broker.groups.describe(self.group.to_owned()).await.receive().await.map_err(refused)? {
+            match broker
+                .groups
+                .describe(self.group.to_owned())
+                .await
+                .receive()
+                .await
+                .map_err(refused)?
+            {
                 Some(classic) => self.visit_classic(&broker, classic).await,
                 None => self.visit_consumer_group(&broker).await,
             }
@@ -93,7 +106,10 @@ impl ExtraMember<'_> {
         let visited = timeout(limit + self.hold, visit)
             .await
             .unwrap_or_else(|_| Err("could not join in time".to_owned()));
-        self.cluster.expire_client(CLIENT_ID).await.map_err(|error| format!("could not leave: {error}"))?;
+        self.cluster
+            .expire_client(CLIENT_ID)
+            .await
+            .map_err(|error| format!("could not leave: {error}"))?;
         visited
     }
 
@@ -132,13 +148,15 @@ impl ExtraMember<'_> {
             };
             join.member_id.clone_from(&joined.member_id);
             if joined.leader == joined.member_id {
-                // The extra member cannot run the group's assignor, so it must not lead. It leaves and rejoins, so that a real member
-                // becomes the leader.
+                // The extra member cannot run the group's assignor, so it must not lead. It leaves
+                // and rejoins, so that a real member becomes the leader.
                 if joined.members.len() == 1 {
                     return Err("was left alone".to_owned());
                 }
-                let member =
-                    LeavingMember { member_id: std::mem::take(&mut join.member_id), instance_id: None };
+                let member = LeavingMember {
+                    member_id: std::mem::take(&mut join.member_id),
+                    instance_id: None,
+                };
                 broker
                     .groups
                     .leave(self.group.to_owned(), vec![member])
@@ -155,8 +173,12 @@ impl ExtraMember<'_> {
                 generation: joined.generation,
                 supports_member_epochs: false,
             };
-            match Self::hold_generation(broker, member, leave_timer.get_or_insert_with(|| self.leave_timer()))
-                .await
+            match Self::hold_generation(
+                broker,
+                member,
+                leave_timer.get_or_insert_with(|| self.leave_timer()),
+            )
+            .await
             {
                 Ok(visited) => return visited,
                 Err(ErrorCode::REBALANCE_IN_PROGRESS) => {}
@@ -184,7 +206,8 @@ impl ExtraMember<'_> {
             .unwrap_or_default()
             .assigned_partitions;
         loop {
-            if let Some(visited) = leave_timer.check(topics.iter().any(|topic| !topic.partitions.is_empty()))
+            if let Some(visited) =
+                leave_timer.check(topics.iter().any(|topic| !topic.partitions.is_empty()))
             {
                 return Ok(visited);
             }
@@ -220,8 +243,13 @@ impl ExtraMember<'_> {
                 client_host: CLIENT_HOST.to_owned(),
                 may_describe: Arc::new(|_| true),
             };
-            let response =
-                broker.groups.consumer_heartbeat(heartbeat).await.receive().await.map_err(refused)?;
+            let response = broker
+                .groups
+                .consumer_heartbeat(heartbeat)
+                .await
+                .receive()
+                .await
+                .map_err(refused)?;
             if !response.error_code.is_ok() {
                 return Err(refused(response.error_code));
             }
@@ -237,9 +265,9 @@ impl ExtraMember<'_> {
                         .collect(),
                 );
             }
-            if let Some(visited) = leave_timer
-                .check(request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty()))
-            {
+            if let Some(visited) = leave_timer.check(
+                request.topic_partitions.iter().flatten().any(|topic| !topic.partitions.is_empty()),
+            ) {
                 return visited;
             }
             sleep(HEARTBEAT_INTERVAL).await;
@@ -270,7 +298,8 @@ mod tests {
             ..new.clone()
         };
         for version in 0..=3 {
-            let copy = copy_subscription("cooperative-sticky", &encode_embedded(&old, version).unwrap());
+            let copy =
+                copy_subscription("cooperative-sticky", &encode_embedded(&old, version).unwrap());
             assert_eq!(copy, encode_embedded(&new, version), "version {version}");
             let copy = copy_subscription("sticky", &encode_embedded(&old, version).unwrap());
             let without_data = ConsumerProtocolSubscription { user_data: None, ..new.clone() };

@@ -16,27 +16,33 @@ const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REBALANCE_HOLD: Duration = Duration::from_secs(2);
 /// Most libraries commit this often.
 const USUAL_COMMIT_INTERVAL_MS: Millis = 5_000;
-/// A commit that arrives within this time after the first held write may have been sent before that write.
+/// A commit that arrives within this time after the first held write may have been sent before that
+/// write.
 const COMMIT_MARGIN_MS: Millis = 300;
 /// The end of a transaction follows its offsets within this time.
 const END_TXN_DELAY: Duration = Duration::from_millis(300);
 
-/// How long writes are held for a commit that passes them. The time until a client's first commit shows its interval.
+/// How long writes are held for a commit that passes them. The time until a client's first commit
+/// shows its interval.
 fn crash_hold(time_to_first_commit: Millis) -> Duration {
-    Duration::from_millis(time_to_first_commit.max(USUAL_COMMIT_INTERVAL_MS)) + Duration::from_secs(1)
+    Duration::from_millis(time_to_first_commit.max(USUAL_COMMIT_INTERVAL_MS))
+        + Duration::from_secs(1)
 }
 
-/// Whether a new commit can pass the held writes of a client. `usual` is what that client has committed before.
+/// Whether a new commit can pass the held writes of a client. `usual` is what that client has
+/// committed before.
 fn can_pass_held_writes(new: &CoordinatorKey, usual: &CoordinatorKey) -> bool {
     match usual {
         CoordinatorKey::Group(_) => new == usual,
-        // The consumer of a transactional program may also commit by itself, as most libraries do by default.
+        // The consumer of a transactional program may also commit by itself, as most libraries do
+        // by default.
         CoordinatorKey::Transaction(_) => matches!(new, CoordinatorKey::Group(_)),
     }
 }
 
 impl ScenarioRunner<'_> {
-    /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of `work`.
+    /// Waits for a commit or the end of a transaction. Prefers the transactions, and the clients of
+    /// `work`.
     pub(super) async fn wait_for_commit(&mut self, work: &[Work]) -> Result<LastCommit, EarlyEnd> {
         let is_new = |commit: &LastCommit| commit.at >= self.began_at;
         self.wait_for_need(|status| status.commits.iter().any(is_new)).await;
@@ -56,7 +62,10 @@ impl ScenarioRunner<'_> {
         };
         let best = commits.iter().map(rank).max();
         let chosen = self.choose(
-            commits.iter().filter(|commit| Some(rank(commit)) == best).map(|commit| commit.of.clone()),
+            commits
+                .iter()
+                .filter(|commit| Some(rank(commit)) == best)
+                .map(|commit| commit.of.clone()),
         );
         match commits.into_iter().find(|commit| Some(&commit.of) == chosen.as_ref()) {
             Some(commit) => Ok(commit),
@@ -64,14 +73,16 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Returns a group with members that have partitions. Prefers one that reads the scenario's topic.
+    /// Returns a group with members that have partitions. Prefers one that reads the scenario's
+    /// topic.
     async fn choose_group(&mut self) -> Result<String, EarlyEnd> {
         let (mut groups, until) = (Vec::new(), Instant::now() + self.request_timeout());
         loop {
             let mut has_members = false;
             for id in self.cluster.groups().await? {
                 let members = self.cluster.group(&id).await?.members;
-                let topics = || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
+                let topics =
+                    || members.iter().flat_map(|member| &member.partitions).map(|(topic, _)| topic);
                 has_members |= !members.is_empty();
                 if topics().next().is_some() {
                     groups.push((topics().any(|topic| Some(topic) == self.topic.as_ref()), id));
@@ -85,7 +96,8 @@ impl ScenarioRunner<'_> {
         }
         let reads_topic = groups.iter().any(|(reads_topic, _)| *reads_topic);
         let best = groups.into_iter().filter(|group| group.0 == reads_topic).map(|(_, id)| id);
-        self.choose(best).map_or_else(|| not_tested("no client is a member of a consumer group"), Ok)
+        self.choose(best)
+            .map_or_else(|| not_tested("no client is a member of a consumer group"), Ok)
     }
 
     pub(super) async fn rebalance(&mut self) -> Result<(), EarlyEnd> {
@@ -97,13 +109,18 @@ impl ScenarioRunner<'_> {
             Vec::new(),
             None,
         );
-        let extra_member =
-            ExtraMember { cluster: self.cluster, group: &group, hold: self.hold.unwrap_or(REBALANCE_HOLD) };
+        let extra_member = ExtraMember {
+            cluster: self.cluster,
+            group: &group,
+            hold: self.hold.unwrap_or(REBALANCE_HOLD),
+        };
         let held = extra_member.visit(self.timeout).await;
         drop(fault);
         let since = self.now();
         self.finish(&work, since).await?;
-        held.map_err(|reason| EarlyEnd::NotTested(format!("the other member of group {group} {reason}")))?;
+        held.map_err(|reason| {
+            EarlyEnd::NotTested(format!("the other member of group {group} {reason}"))
+        })?;
         self.expect_use(&work, since)
     }
 
@@ -113,10 +130,12 @@ impl ScenarioRunner<'_> {
         let client = self.status().clients.get(commit.client.0).cloned().unwrap_or_default();
         let hold = crash_hold(commit.at.saturating_sub(client.first_request_at.max(self.began_at)));
         let client_id = client.name.id;
-        // A transaction must have records in the log to block readers. So its end is held, and not its writes.
+        // A transaction must have records in the log to block readers. So its end is held, and not
+        // its writes.
         let is_transaction = matches!(commit.of, CoordinatorKey::Transaction(_));
-        let intercept = Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce })
-            .client_id(&client_id);
+        let intercept =
+            Intercept::on(if is_transaction { ApiKey::EndTxn } else { ApiKey::Produce })
+                .client_id(&client_id);
         let is_held = |work: &Work| work.role == ClientRole::Writer && work.client == commit.client;
         let has_writes = is_transaction || self.cluster.journal.status().work.iter().any(is_held);
         let held = self.cluster.intercept(intercept, InterceptAction::lose_request())?;
@@ -125,7 +144,10 @@ impl ScenarioRunner<'_> {
         }
         let after = self.now() + COMMIT_MARGIN_MS;
         let has_committed = |status: &JournalStatus| {
-            status.commits.iter().any(|last| last.at > after && can_pass_held_writes(&last.of, &commit.of))
+            status
+                .commits
+                .iter()
+                .any(|last| last.at > after && can_pass_held_writes(&last.of, &commit.of))
         };
         self.until(self.hold.unwrap_or(hold), has_committed).await;
         self.cluster.cut_client(&client_id)?.keep();
@@ -146,7 +168,8 @@ mod tests {
 
     #[test]
     fn check_01_crash_waits_for_a_commit_outside_the_transaction() {
-        let (group, other) = (CoordinatorKey::Group("g".into()), CoordinatorKey::Group("other".into()));
+        let (group, other) =
+            (CoordinatorKey::Group("g".into()), CoordinatorKey::Group("other".into()));
         let transaction = CoordinatorKey::Transaction("t".to_owned());
         for (new, usual, expected) in [
             (&group, &transaction, true),

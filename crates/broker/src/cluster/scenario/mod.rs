@@ -1,7 +1,8 @@
 //! Scenarios: short, scripted sequences of faults that expose common mistakes in clients.
 //!
-//! Start with [`Play`]. Each scenario is a method of `ScenarioRunner`. It waits until the journal shows a client at work, aims at the brokers of
-//! that client, plays, heals, and waits until the client works again. It judges nothing: that is the task of the report.
+//! Start with [`Play`]. Each scenario is a method of `ScenarioRunner`. It waits until the journal
+//! shows a client at work, aims at the brokers of that client, plays, heals, and waits until the
+//! client works again. It judges nothing: that is the task of the report.
 
 mod broker_faults;
 mod catalog;
@@ -26,7 +27,8 @@ use crate::tasks::MAX_TIMEOUT;
 
 pub use self::catalog::{PlayedScenario, Scenario, UnknownScenario};
 
-/// How long a scenario waits for a client by default. This is longer than the timeouts of the common libraries.
+/// How long a scenario waits for a client by default. This is longer than the timeouts of the
+/// common libraries.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The scenarios of a cluster.
@@ -50,23 +52,27 @@ pub struct Play<'a> {
 }
 
 impl EmbeddedCluster {
-    /// Starts the journal, in which the cluster records its faults and what its clients do. A [`report`](Self::report) needs it. Further
-    /// calls have no effect.
+    /// Starts the journal, in which the cluster records its faults and what its clients do. A
+    /// [`report`](Self::report) needs it. Further calls have no effect.
     ///
-    /// [`play`](Self::play) starts it too. Call this before your clients start, so that the report also covers their first records.
+    /// [`play`](Self::play) starts it too. Call this before your clients start, so that the report
+    /// also covers their first records.
     pub fn start_journal(&self) {
         if self.journal.start() {
             self.registry.record_leaders_in(&self.journal);
         }
     }
 
-    /// Plays a scenario against the clients that work on `topic`, or with `None` on any topic. Keep them busy until it returns.
+    /// Plays a scenario against the clients that work on `topic`, or with `None` on any topic. Keep
+    /// them busy until it returns.
     ///
-    /// It waits until a client is at work, aims at the brokers that this client needs, plays, heals, and waits until the client works
-    /// again. Then ask for the [`report`](Self::report). A scenario that met no traffic returns `Ok`, and the report does not pass.
+    /// It waits until a client is at work, aims at the brokers that this client needs, plays,
+    /// heals, and waits until the client works again. Then ask for the [`report`](Self::report). A
+    /// scenario that met no traffic returns `Ok`, and the report does not pass.
     ///
-    /// It fails with [`ClusterError::TimedOut`] if the client does not work again; the cluster is healed then too. Scenarios on one cluster
-    /// play one after the other. If the future is dropped, the brokers that it has killed stay down.
+    /// It fails with [`ClusterError::TimedOut`] if the client does not work again; the cluster is
+    /// healed then too. Scenarios on one cluster play one after the other. If the future is
+    /// dropped, the brokers that it has killed stay down.
     ///
     /// ```no_run
     /// # use milena_broker::scenario::Scenario;
@@ -79,21 +85,32 @@ impl EmbeddedCluster {
     pub fn play<'t>(&self, scenario: Scenario, topic: impl Into<Option<&'t str>>) -> Play<'_> {
         self.start_journal();
         let (topic, seed) = (topic.into().map(str::to_owned), rand::random::<u32>().into());
-        Play { cluster: self, scenario, topic, seed, timeout: CLIENT_TIMEOUT, hold: None, program: None }
+        Play {
+            cluster: self,
+            scenario,
+            topic,
+            seed,
+            timeout: CLIENT_TIMEOUT,
+            hold: None,
+            program: None,
+        }
     }
 }
 
 impl<'a> Play<'a> {
-    /// Sets the seed of the choices, such as the broker that dies. By default it is random; the report has it.
+    /// Sets the seed of the choices, such as the broker that dies. By default it is random; the
+    /// report has it.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
     }
 
-    /// Sets how long it waits for a client to work, at the beginning and again after the fault. Default: 90 s.
+    /// Sets how long it waits for a client to work, at the beginning and again after the fault.
+    /// Default: 90 s.
     ///
-    /// A reader that does not fetch gets more time while it commits. It also gets up to ten times as long while any client writes to a
-    /// topic that this reader does not read, because that may be its output.
+    /// A reader that does not fetch gets more time while it commits. It also gets up to ten times
+    /// as long while any client writes to a topic that this reader does not read, because that may
+    /// be its output.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout.min(MAX_TIMEOUT);
         self
@@ -105,8 +122,8 @@ impl<'a> Play<'a> {
         self
     }
 
-    /// Lets the scenario start a program. The caller then judges whether the program recovers, so the scenario does not fail if a client
-    /// stays idle.
+    /// Lets the scenario start a program. The caller then judges whether the program recovers, so
+    /// the scenario does not fail if a client stays idle.
     #[doc(hidden)]
     pub fn program(mut self, program: &'a dyn Program) -> Self {
         self.program = Some(program);
@@ -160,7 +177,8 @@ impl<'a> Play<'a> {
             Err(EarlyEnd::NotTested(reason)) => played.not_tested = Some(reason),
             Err(EarlyEnd::Stuck(client)) => {
                 let what = format!(
-                    "{client} to work again after {scenario}: it has neither resumed its work nor closed its connections"
+                    "{client} to work again after {scenario}: it has neither resumed its work nor \
+                     closed its connections"
                 );
                 error = Some(ClusterError::TimedOut { what, waited: timeout });
                 played.stalled_client = Some((client, to_millis(timeout)));

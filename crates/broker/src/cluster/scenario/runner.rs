@@ -12,17 +12,21 @@ use crate::cluster::{ClusterError, EmbeddedCluster};
 use crate::faults::journal::{ClientName, ClientRole, JournalStatus, Millis, Work, to_millis};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a client that works gets to show what a scenario needs. Most libraries commit every 5 s.
+/// How long a client that works gets to show what a scenario needs. Most libraries commit every
+/// 5 s.
 const NEED_TIMEOUT: Duration = Duration::from_secs(12);
-/// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its usual pauses.
+/// A client works steadily after this number of successes, spread over [`STEADY_MS`]. They show its
+/// usual pauses.
 const STEADY_COUNT: u64 = 5;
 const STEADY_MS: Millis = 1_000;
-/// A partition is in use if the client's last success there is at most this much older than its last success anywhere.
+/// A partition is in use if the client's last success there is at most this much older than its
+/// last success anywhere.
 const RECENT_MS: Millis = 1_000;
 /// The tasks of a broker that was just killed can still record a request.
 const KILL_MARGIN_MS: Millis = 50;
-/// The writes of its program excuse an idle reader for at most this many timeouts. The journal cannot tell which clients belong to one
-/// program, so the writes may be those of another program or of a timer, which never end.
+/// The writes of its program excuse an idle reader for at most this many timeouts. The journal
+/// cannot tell which clients belong to one program, so the writes may be those of another program
+/// or of a timer, which never end.
 const MAX_TIMEOUTS_WHILE_WRITING: u32 = 10;
 
 /// Why a scenario ends early.
@@ -98,8 +102,13 @@ impl ScenarioRunner<'_> {
         self.program.is_some_and(Program::is_done)
     }
 
-    /// Waits until `condition` is true, and returns whether it is. Gives up after `limit`, or when the program is done.
-    pub(super) async fn until(&self, limit: Duration, condition: impl Fn(&JournalStatus) -> bool) -> bool {
+    /// Waits until `condition` is true, and returns whether it is. Gives up after `limit`, or when
+    /// the program is done.
+    pub(super) async fn until(
+        &self,
+        limit: Duration,
+        condition: impl Fn(&JournalStatus) -> bool,
+    ) -> bool {
         let until = Instant::now() + limit;
         loop {
             let is_over = Instant::now() >= until || self.is_program_done();
@@ -111,8 +120,8 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is going on. If none does, the reason reads
-    /// "no client", followed by `lack`.
+    /// Waits until a client works steadily in a way that `is_needed`, and returns the work that is
+    /// going on. If none does, the reason reads "no client", followed by `lack`.
     pub(super) async fn wait_for_work(
         &self,
         lack: &str,
@@ -120,7 +129,10 @@ impl ScenarioRunner<'_> {
     ) -> Result<Vec<Work>, EarlyEnd> {
         let is_new = |work: &&Work| work.count > 0 && work.last_at >= self.began_at;
         if !self.until(self.timeout, |status| status.work.iter().any(|work| is_new(&work))).await {
-            return not_tested(format!("no client wrote to or read from {}", self.describe_topic()));
+            return not_tested(format!(
+                "no client wrote to or read from {}",
+                self.describe_topic()
+            ));
         }
         let is_steady = |status: &JournalStatus| {
             let needed = || status.work.iter().filter(is_new).filter(|work| is_needed(work));
@@ -142,8 +154,9 @@ impl ScenarioRunner<'_> {
     pub(super) fn recent_work(&self) -> Vec<Work> {
         let mut work = self.status().work;
         work.retain(|work| work.count > 0 && work.last_at >= self.began_at);
-        let last =
-            |role| work.iter().filter(|work| work.role == role).map(|work| work.last_at).max().unwrap_or(0);
+        let last = |role| {
+            work.iter().filter(|work| work.role == role).map(|work| work.last_at).max().unwrap_or(0)
+        };
         work.iter().filter(|work| work.last_at + RECENT_MS >= last(work.role)).copied().collect()
     }
 
@@ -152,23 +165,34 @@ impl ScenarioRunner<'_> {
         self.until(self.request_timeout(), condition).await
     }
 
-    pub(super) fn choose<T: Clone + Ord>(&mut self, options: impl IntoIterator<Item = T>) -> Option<T> {
+    pub(super) fn choose<T: Clone + Ord>(
+        &mut self,
+        options: impl IntoIterator<Item = T>,
+    ) -> Option<T> {
         let options: Vec<T> = options.into_iter().collect::<BTreeSet<T>>().into_iter().collect();
         options.choose(&mut self.random).cloned()
     }
 
-    /// Chooses the leader of one of these partitions that another replica can replace, and returns it with all of its work.
+    /// Chooses the leader of one of these partitions that another replica can replace, and returns
+    /// it with all of its work.
     pub(super) fn choose_leader(&mut self, work: &[Work]) -> Result<(i32, Vec<Work>), EarlyEnd> {
         let state = self.cluster.registry.cluster_state();
-        let partition_of =
-            |work: &Work| state.topic_by_id(work.partition.topic)?.1.partition(work.partition.number);
+        let partition_of = |work: &Work| {
+            state.topic_by_id(work.partition.topic)?.1.partition(work.partition.number)
+        };
         let leader_of = |work: &Work| {
-            partition_of(work).filter(|partition| partition.isr.len() > 1).map(|partition| partition.leader)
+            partition_of(work)
+                .filter(|partition| partition.isr.len() > 1)
+                .map(|partition| partition.leader)
         };
         // Prefer a leader that a producer uses, because producers have more to lose than consumers.
-        let of_writers: Vec<_> =
-            work.iter().filter(|work| work.role == ClientRole::Writer).filter_map(leader_of).collect();
-        let leader = self.choose(of_writers).or_else(|| self.choose(work.iter().filter_map(leader_of)));
+        let of_writers: Vec<_> = work
+            .iter()
+            .filter(|work| work.role == ClientRole::Writer)
+            .filter_map(leader_of)
+            .collect();
+        let leader =
+            self.choose(of_writers).or_else(|| self.choose(work.iter().filter_map(leader_of)));
         let Some(leader) = leader else {
             return not_tested("the partitions in use have no second in-sync replica");
         };
@@ -216,39 +240,48 @@ impl ScenarioRunner<'_> {
         let is_in_sync = |cluster: &EmbeddedCluster| {
             let state = cluster.registry.cluster_state();
             let mut partitions = state.topics.values().flat_map(|topic| &topic.partitions);
-            partitions
-                .all(|known| down.iter().all(|id| !known.replicas.contains(id) || known.isr.contains(id)))
+            partitions.all(|known| {
+                down.iter().all(|id| !known.replicas.contains(id) || known.isr.contains(id))
+            })
         };
         self.cluster.wait(&format!("brokers {down:?} to be in sync again"), is_in_sync).await
     }
 
-    /// Keeps a fault until the clients of `touched` use these partitions again, or for the scenario's longest time.
+    /// Keeps a fault until the clients of `touched` use these partitions again, or for the
+    /// scenario's longest time.
     pub(super) async fn hold_until_recovered(
         &self,
         default: Duration,
         touched: &[Work],
         since: Millis,
     ) -> bool {
-        self.until(self.hold.unwrap_or(default), |status| find_idle(status, touched, since, None).is_none())
-            .await
+        self.until(self.hold.unwrap_or(default), |status| {
+            find_idle(status, touched, since, None).is_none()
+        })
+        .await
     }
 
-    /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions after `since`, or on any from now on.
+    /// Heals the cluster, and waits until the clients of `touched` work again: on these partitions
+    /// after `since`, or on any from now on.
     pub(super) async fn finish(&mut self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
         self.restore().await?;
         // A client can be without a connection while it backs off.
         let patience = NEED_TIMEOUT.min(self.timeout / 2);
         let healed_at = self.now();
         let healed = Some(Healed { at: healed_at, ends_count_at: healed_at + to_millis(patience) });
-        let has_resumed = |status: &JournalStatus| find_idle(status, touched, since, healed).is_none();
+        let has_resumed =
+            |status: &JournalStatus| find_idle(status, touched, since, healed).is_none();
         if self.program.is_some() {
             self.wait_for_need(has_resumed).await;
             return Ok(());
         }
         while !self.until(self.timeout, has_resumed).await {
             let status = self.status();
-            let awaited: Vec<Work> =
-                touched.iter().filter(|work| !is_rare_writer(&status, work, healed_at)).copied().collect();
+            let awaited: Vec<Work> = touched
+                .iter()
+                .filter(|work| !is_rare_writer(&status, work, healed_at))
+                .copied()
+                .collect();
             let Some(idle) = find_idle(&status, &awaited, since, healed) else { break };
 
             // The output goes to other topics than that of the scenario.
@@ -265,10 +298,13 @@ impl ScenarioRunner<'_> {
 
     /// Ends the scenario as not tested unless one of these partitions was used after `since`.
     pub(super) fn expect_use(&self, touched: &[Work], since: Millis) -> Result<(), EarlyEnd> {
-        let is_touched = |work: &Work| touched.iter().any(|before| before.partition == work.partition);
+        let is_touched =
+            |work: &Work| touched.iter().any(|before| before.partition == work.partition);
         // A program that is not done gets more work from its supervisor.
         let has_work_left = self.program.is_some() && !self.is_program_done();
-        if has_work_left || self.status().work.iter().any(|work| work.last_at > since && is_touched(work)) {
+        if has_work_left
+            || self.status().work.iter().any(|work| work.last_at > since && is_touched(work))
+        {
             return Ok(());
         }
         not_tested("no client used the partitions of the fault after it had begun")
@@ -293,8 +329,11 @@ fn find_idle<'a>(
     touched.iter().find(|before| {
         let Some(client) = status.clients.get(before.client.0) else { return false };
         let has_resumed = |work: &Work| {
-            let is_touched =
-                || touched.iter().any(|other| (other.partition, other.role) == (work.partition, work.role));
+            let is_touched = || {
+                touched
+                    .iter()
+                    .any(|other| (other.partition, other.role) == (work.partition, work.role))
+            };
             // A program can replace a client with one of another name.
             (work.client == before.client || !client.is_connected)
                 && work.role == before.role
@@ -306,30 +345,46 @@ fn find_idle<'a>(
     })
 }
 
-/// Whether a client has never written steadily, while reading goes on. A producer of dead letters may have nothing more to write.
+/// Whether a client has never written steadily, while reading goes on. A producer of dead letters
+/// may have nothing more to write.
 fn is_rare_writer(status: &JournalStatus, writer: &Work, healed_at: Millis) -> bool {
-    let own = status.work.iter().filter(|work| (work.client, work.role) == (writer.client, writer.role));
+    let own =
+        status.work.iter().filter(|work| (work.client, work.role) == (writer.client, writer.role));
     writer.role == ClientRole::Writer
         && own.map(|work| work.count).sum::<u64>() < STEADY_COUNT
-        && status.work.iter().any(|work| work.role == ClientRole::Reader && work.last_at > healed_at)
+        && status
+            .work
+            .iter()
+            .any(|work| work.role == ClientRole::Reader && work.last_at > healed_at)
 }
 
-/// Whether a reader that does not fetch still commits the records that it has. That ends when it has committed them all.
+/// Whether a reader that does not fetch still commits the records that it has. That ends when it
+/// has committed them all.
 fn is_busy(status: &JournalStatus, idle: &Work, timeout: Duration) -> bool {
-    let own = status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
-    let mut commits = own.filter(|work| work.committed <= work.position).filter_map(|work| work.committed_at);
+    let own =
+        status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
+    let mut commits =
+        own.filter(|work| work.committed <= work.position).filter_map(|work| work.committed_at);
     commits.any(|at| status.now.saturating_sub(at) < to_millis(timeout))
 }
 
-/// Whether a reader that neither fetches nor commits may still be working on the records that it has, because output is being written.
-/// Writes to a topic that it reads are its input, and show nothing about it.
-fn has_recent_output(status: &JournalStatus, idle: &Work, healed_at: Millis, timeout: Duration) -> bool {
+/// Whether a reader that neither fetches nor commits may still be working on the records that it
+/// has, because output is being written. Writes to a topic that it reads are its input, and show
+/// nothing about it.
+fn has_recent_output(
+    status: &JournalStatus,
+    idle: &Work,
+    healed_at: Millis,
+    timeout: Duration,
+) -> bool {
     let waited = status.now.saturating_sub(healed_at);
-    if idle.role != ClientRole::Reader || waited >= to_millis(timeout * MAX_TIMEOUTS_WHILE_WRITING) {
+    if idle.role != ClientRole::Reader || waited >= to_millis(timeout * MAX_TIMEOUTS_WHILE_WRITING)
+    {
         return false;
     }
 
-    let own = status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
+    let own =
+        status.work.iter().filter(|work| (work.client, work.role) == (idle.client, idle.role));
     let inputs = Vec::from_iter(own.map(|work| work.partition.topic));
     status.work.iter().any(|work| {
         let is_output = work.role == ClientRole::Writer && !inputs.contains(&work.partition.topic);
@@ -371,14 +426,16 @@ mod tests {
             ("no reader", writer, writer, false),
             ("idle reader", reader(), reading, false),
         ] {
-            let status = JournalStatus { now: 100_000, work: vec![idle, other], ..JournalStatus::default() };
+            let status =
+                JournalStatus { now: 100_000, work: vec![idle, other], ..JournalStatus::default() };
             assert_eq!(is_rare_writer(&status, &idle, 5_000), expected, "{name}");
         }
     }
 
     #[test]
     fn check_07_only_recent_output_excuses_a_reader_and_not_forever() {
-        let input = Work { client: ClientIndex(1), role: ClientRole::Writer, last_at: 999_000, ..reader() };
+        let input =
+            Work { client: ClientIndex(1), role: ClientRole::Writer, last_at: 999_000, ..reader() };
         let output = Work {
             partition: JournalPartition { topic: milena_protocol::Uuid([2; 16]), number: 0 },
             ..input
@@ -391,8 +448,11 @@ mod tests {
             ("output without an end", reader(), output, 100_000, false),
             ("idle writer", Work { role: ClientRole::Writer, ..reader() }, output, 900_000, false),
         ] {
-            let status =
-                JournalStatus { now: 1_000_000, work: vec![idle, other], ..JournalStatus::default() };
+            let status = JournalStatus {
+                now: 1_000_000,
+                work: vec![idle, other],
+                ..JournalStatus::default()
+            };
             assert_eq!(
                 has_recent_output(&status, &idle, healed_at, Duration::from_secs(90)),
                 expected,
@@ -412,7 +472,8 @@ mod tests {
             ("another client", reader, Work { client: ClientIndex(1), ..reader }, false),
             ("its writer", Work { role: ClientRole::Writer, ..reader }, reader, false),
         ] {
-            let status = JournalStatus { now: 100_000, work: vec![seen], ..JournalStatus::default() };
+            let status =
+                JournalStatus { now: 100_000, work: vec![seen], ..JournalStatus::default() };
             assert_eq!(is_busy(&status, &idle, Duration::from_secs(90)), expected, "{name}");
         }
     }

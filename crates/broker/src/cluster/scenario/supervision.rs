@@ -1,5 +1,6 @@
-//! What the supervisor of a program, such as `milena check`, needs from the cluster. All clients of the cluster belong to that program,
-//! except for those of the [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
+//! What the supervisor of a program, such as `milena check`, needs from the cluster. All clients of
+//! the cluster belong to that program, except for those of the
+//! [`tool_listener`](crate::EmbeddedClusterBuilder::tool_listener).
 //!
 //! None of this is a part of the stable API.
 
@@ -18,7 +19,8 @@ use crate::tasks::BoxFuture;
 
 /// A supervised program. See [`Play::program`](super::Play::program).
 pub trait Program: Sync {
-    /// Starts it, unless it is running. A scenario calls this once, when the cluster is ready for the program.
+    /// Starts it, unless it is running. A scenario calls this once, when the cluster is ready for
+    /// the program.
     fn start(&self);
 
     /// Whether it has no more work. The scenario then no longer waits for it.
@@ -48,18 +50,21 @@ pub struct ClientTraffic {
     pub topics_without_acks_all: BTreeSet<String>,
     /// Whether any client writes with acks=1 or acks=all.
     pub awaits_acknowledgements: bool,
-    /// The next offset of each partition from which a client has fetched since [`expire_sessions`](EmbeddedCluster::expire_sessions).
+    /// The next offset of each partition from which a client has fetched since
+    /// [`expire_sessions`](EmbeddedCluster::expire_sessions).
     pub positions: BTreeMap<(String, i32), i64>,
     /// For each partition, how often a client went back to the same offset as the time before.
     pub rereads: BTreeMap<(String, i32), u64>,
 }
 
-/// What the clients have read from one partition. Each entry begins with its time, in milliseconds since the journal started.
+/// What the clients have read from one partition. Each entry begins with its time, in milliseconds
+/// since the journal started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReadHistory {
     /// The offsets that were sent to a client in each response, in the order of time.
     pub deliveries: Vec<(u64, Range<i64>)>,
-    /// The offsets that were committed for any group, in the order of time. This includes those of transactions that were then aborted.
+    /// The offsets that were committed for any group, in the order of time. This includes those of
+    /// transactions that were then aborted.
     pub commits: Vec<(u64, i64)>,
 }
 
@@ -103,14 +108,15 @@ impl EmbeddedCluster {
         traffic
     }
 
-    /// Whether a client has joined this group, or has committed offsets for it, since the [journal started](Self::start_journal). The
-    /// groups of tools do not count.
+    /// Whether a client has joined this group, or has committed offsets for it, since the [journal
+    /// started](Self::start_journal). The groups of tools do not count.
     #[doc(hidden)]
     pub fn is_group_of_clients(&self, group: &str) -> bool {
         self.journal.has_seen_group(group)
     }
 
-    /// Returns the deliveries and commits since the [journal started](Self::start_journal), by topic and partition.
+    /// Returns the deliveries and commits since the [journal started](Self::start_journal), by
+    /// topic and partition.
     #[doc(hidden)]
     pub fn read_history(&self) -> BTreeMap<(String, i32), ReadHistory> {
         let mut histories = BTreeMap::<_, ReadHistory>::new();
@@ -124,7 +130,11 @@ impl EmbeddedCluster {
                         .push((event.at, fetch.from..fetch.to));
                 }
                 ClientAction::Commit(commit) => {
-                    histories.entry(commit.partition).or_default().commits.push((event.at, commit.offset));
+                    histories
+                        .entry(commit.partition)
+                        .or_default()
+                        .commits
+                        .push((event.at, commit.offset));
                 }
                 _ => {}
             }
@@ -137,14 +147,16 @@ impl EmbeddedCluster {
         named.collect()
     }
 
-    /// Records that the program is down until the guard is dropped. The report shows this time as a fault, and not as a stall.
+    /// Records that the program is down until the guard is dropped. The report shows this time as a
+    /// fault, and not as a stall.
     #[doc(hidden)]
     pub fn record_downtime(&self, description: &str) -> FaultGuard {
         self.guard(description.to_owned(), FaultScope::Crash, Vec::new(), None)
     }
 
-    /// Does at once what the timeouts would do after the program has ended: removes all members from their groups, and aborts all open
-    /// transactions. When it returns, the markers of all decided transactions are written.
+    /// Does at once what the timeouts would do after the program has ended: removes all members
+    /// from their groups, and aborts all open transactions. When it returns, the markers of all
+    /// decided transactions are written.
     ///
     /// # Errors
     /// [`ClusterError::TimedOut`] if a coordinator is missing for 30 s.
@@ -158,8 +170,11 @@ impl EmbeddedCluster {
                 for id in self.running() {
                     let Some(broker) = self.available_broker(id) else { continue };
                     let coordinator = &broker.transactions;
-                    for open in coordinator.list(|txn| txn.status == TransactionStatus::Ongoing).await? {
-                        let is_aborted = coordinator.expire(&open.transactional_id).await.receive().await?;
+                    for open in
+                        coordinator.list(|txn| txn.status == TransactionStatus::Ongoing).await?
+                    {
+                        let is_aborted =
+                            coordinator.expire(&open.transactional_id).await.receive().await?;
                         aborted.fetch_add(is_aborted.into(), Ordering::Relaxed);
                     }
                     if !coordinator.list(|txn| txn.status.needs_markers()).await?.is_empty() {

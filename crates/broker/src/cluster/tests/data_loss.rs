@@ -18,7 +18,8 @@ async fn start(dir: &TempDir) -> EmbeddedCluster {
     builder.start().await.unwrap()
 }
 
-/// Starts a cluster in which broker 1 is the controller, and leads the topic `t`. All brokers have its records.
+/// Starts a cluster in which broker 1 is the controller, and leads the topic `t`. All brokers have
+/// its records.
 async fn filled(min_isr: &str) -> (TempDir, EmbeddedCluster) {
     let dir = tempfile::tempdir().unwrap();
     let cluster = start(&dir).await;
@@ -52,12 +53,18 @@ fn change_byte(segment: &Path) {
 
 /// Waits for a full ISR, and checks that each replica has all records.
 async fn assert_complete(cluster: &EmbeddedCluster) {
-    let is_healed = |cluster: &EmbeddedCluster| cluster.is_ready("t") && cluster.isr("t", 0).len() == 3;
+    let is_healed =
+        |cluster: &EmbeddedCluster| cluster.is_ready("t") && cluster.isr("t", 0).len() == 3;
     cluster.wait("a full ISR", is_healed).await.unwrap();
-    let size = |broker: &Broker| broker.context().replica_manager.partition("t", 0).unwrap().reader().size();
+    let size = |broker: &Broker| {
+        broker.context().replica_manager.partition("t", 0).unwrap().reader().size()
+    };
     let sizes: Vec<_> = cluster.brokers.lock().values().map(size).collect();
     let record_bytes = record(&VALUE, Seal::default()).len() as u64;
-    assert_eq!(sizes.iter().map(|size| (size / record_bytes) as i64).collect::<Vec<_>>(), [RECORDS; 3]);
+    assert_eq!(
+        sizes.iter().map(|size| (size / record_bytes) as i64).collect::<Vec<_>>(),
+        [RECORDS; 3]
+    );
 }
 
 async fn assert_survives_after_a_stop(min_isr: &str, damage: impl FnOnce(&TempDir)) {
@@ -70,7 +77,10 @@ async fn assert_survives_after_a_stop(min_isr: &str, damage: impl FnOnce(&TempDi
 #[tokio::test]
 async fn elections_70_empty_directory_erases_nothing() {
     let remove = |dir: &TempDir| fs::remove_dir_all(dir.path().join("broker-1")).unwrap();
-    tokio::join!(assert_survives_after_a_stop("1", remove), assert_survives_after_a_stop("2", remove));
+    tokio::join!(
+        assert_survives_after_a_stop("1", remove),
+        assert_survives_after_a_stop("2", remove)
+    );
 }
 
 #[tokio::test]
@@ -86,7 +96,9 @@ async fn elections_70_shortened_log_erases_nothing() {
 #[tokio::test]
 async fn replication_73_missing_segment_is_fetched_again() {
     let without = |base_offset| {
-        assert_survives_after_a_stop("1", move |dir| fs::remove_file(segment(dir, 1, base_offset)).unwrap())
+        assert_survives_after_a_stop("1", move |dir| {
+            fs::remove_file(segment(dir, 1, base_offset)).unwrap()
+        })
     };
     tokio::join!(without(0), without(3));
 }

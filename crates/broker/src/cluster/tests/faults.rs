@@ -23,7 +23,8 @@ const SESSION: Duration = Duration::from_millis(400);
 
 pub(super) async fn three_brokers() -> EmbeddedCluster {
     let lag = |config: &mut BrokerConfig| config.replica_lag_time_max = Duration::from_millis(400);
-    let cluster = EmbeddedCluster::builder().session_timeout(SESSION).configure(lag).start().await.unwrap();
+    let cluster =
+        EmbeddedCluster::builder().session_timeout(SESSION).configure(lag).start().await.unwrap();
     cluster.create_topic("orders", 3, 3).await.unwrap();
     cluster
 }
@@ -37,12 +38,19 @@ pub(super) async fn connect(address: SocketAddr) -> InterBrokerConnection {
     test_cluster::connect(address).await.unwrap()
 }
 
-pub(super) fn produce_request(cluster: &EmbeddedCluster, partition: i32, bytes: usize) -> ProduceRequest {
+pub(super) fn produce_request(
+    cluster: &EmbeddedCluster,
+    partition: i32,
+    bytes: usize,
+) -> ProduceRequest {
     let topic_id = cluster.registry.cluster_state().topics["orders"].id;
     test_cluster::produce_request(topic_id, partition, record(&vec![7; bytes], Seal::default()), -1)
 }
 
-pub(super) async fn produce(connection: &mut InterBrokerConnection, request: &ProduceRequest) -> ErrorCode {
+pub(super) async fn produce(
+    connection: &mut InterBrokerConnection,
+    request: &ProduceRequest,
+) -> ErrorCode {
     connection.call(13, request).await.unwrap().responses[0].partition_responses[0].error_code
 }
 
@@ -60,7 +68,8 @@ fn connecting(address: SocketAddr) -> JoinHandle<std::io::Result<TcpStream>> {
 }
 
 pub(super) fn end_offset(cluster: &EmbeddedCluster, id: i32) -> i64 {
-    let partition = cluster.brokers.lock()[&id].context().replica_manager.partition("orders", 0).unwrap();
+    let partition =
+        cluster.brokers.lock()[&id].context().replica_manager.partition("orders", 0).unwrap();
     partition.reader().log_end_offset()
 }
 
@@ -76,7 +85,9 @@ async fn black_hole_silences_a_broker_until_it_ends() {
     assert_eq!(cluster.faults(gone).unwrap(), ["black hole"]);
     let request = producing(&cluster, client);
     let connect_to_it = connecting(address(&cluster, gone));
-    let moved = |cluster: &EmbeddedCluster| cluster.leader("orders", 0).is_some_and(|leader| leader != gone);
+    let moved = |cluster: &EmbeddedCluster| {
+        cluster.leader("orders", 0).is_some_and(|leader| leader != gone)
+    };
     cluster.wait("another leader", moved).await.unwrap();
     cluster.wait("it serves", |cluster| cluster.is_ready("orders")).await.unwrap();
     // The broker may have been the controller, too.
@@ -85,13 +96,20 @@ async fn black_hole_silences_a_broker_until_it_ends() {
     let (error, _) = producing(&cluster, connect(address(&cluster, leader)).await).await.unwrap();
     assert_eq!(error, ErrorCode::NONE);
     assert!(!request.is_finished(), "the broker responded in the black hole");
-    assert!(!FULL_BACKLOG_IS_SILENT || !connect_to_it.is_finished(), "a client connected in the black hole");
+    assert!(
+        !FULL_BACKLOG_IS_SILENT || !connect_to_it.is_finished(),
+        "a client connected in the black hole"
+    );
     assert_eq!(end_offset(&cluster, gone), end, "the broker read data in the black hole");
     assert!(matches!(cluster.restart(gone).await, Err(ClusterError::StillRunning(_))));
 
     hole.heal();
     let (error, _) = request.await.unwrap();
-    assert_ne!(error, ErrorCode::NONE, "the old leader acknowledged a record that the new one does not have");
+    assert_ne!(
+        error,
+        ErrorCode::NONE,
+        "the old leader acknowledged a record that the new one does not have"
+    );
     connect_to_it.await.unwrap().unwrap();
     cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await.unwrap();
     cluster.wait("the same log", |cluster| end_offset(cluster, gone) == 2).await.unwrap();
@@ -104,11 +122,12 @@ async fn connect_into_a_black_hole_hangs() {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
     let _hole = cluster.black_hole(1).unwrap();
     for listener in &cluster.members[&1].config.listeners {
-        let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
         socket.set_nonblocking(true).unwrap();
         assert!(socket.connect(&listener.bind.into()).is_err());
-        // On the loopback, the kernel responds to a SYN before `connect` returns. No peer address means that the socket is still in
-        // SYN_SENT.
+        // On the loopback, the kernel responds to a SYN before `connect` returns. No peer address
+        // means that the socket is still in SYN_SENT.
         assert_eq!(socket.peer_addr().unwrap_err().kind(), ErrorKind::NotConnected);
     }
 }
@@ -121,7 +140,10 @@ async fn kill_in_a_black_hole_closes_no_connections() {
     let context = Arc::downgrade(cluster.brokers.lock()[&2].context());
     let (hole, second) = (cluster.black_hole(2).unwrap(), cluster.black_hole(2).unwrap());
     cluster.kill(2).unwrap();
-    cluster.wait("the end of the broker's last task", |_| context.strong_count() == 0).await.unwrap();
+    cluster
+        .wait("the end of the broker's last task", |_| context.strong_count() == 0)
+        .await
+        .unwrap();
     assert!(matches!(cluster.restart(2).await, Err(ClusterError::Unreachable(2))));
     let connect_to_it = connecting(address(&cluster, 2));
     drop(hole);
@@ -143,7 +165,8 @@ async fn stop_in_a_black_hole_does_not_wait_for_the_controller() {
     let context = cluster.brokers.lock()[&2].context().clone();
     {
         let mut leaving = std::pin::pin!(start_controlled_shutdown(&context));
-        let asks = poll_fn(|context| Poll::Ready(leaving.as_mut().poll(context).is_pending())).await;
+        let asks =
+            poll_fn(|context| Poll::Ready(leaving.as_mut().poll(context).is_pending())).await;
         assert!(!asks, "the broker waits for an unreachable controller");
     }
     drop(context);
@@ -162,7 +185,8 @@ async fn stopping_broker_notices_a_new_controller() {
     let hole;
     {
         let mut replaced = std::pin::pin!(wait_for_new_controller(&context));
-        let at_once = poll_fn(|context| Poll::Ready(replaced.as_mut().poll(context).is_ready())).await;
+        let at_once =
+            poll_fn(|context| Poll::Ready(replaced.as_mut().poll(context).is_ready())).await;
         assert!(!at_once, "there is no new controller yet");
         hole = cluster.black_hole(controller).unwrap();
         assert!(
@@ -209,12 +233,16 @@ async fn killed_broker_keeps_its_ports_reserved() {
     let cluster = EmbeddedCluster::builder().brokers(2).start().await.unwrap();
     let context = Arc::downgrade(cluster.brokers.lock()[&2].context());
     cluster.kill(2).unwrap();
-    cluster.wait("the end of the broker's last task", |_| context.strong_count() == 0).await.unwrap();
+    cluster
+        .wait("the end of the broker's last task", |_| context.strong_count() == 0)
+        .await
+        .unwrap();
     for listener in &cluster.members[&2].config.listeners {
         let refused = TcpStream::connect(listener.bind).await.unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
         if cfg!(target_os = "linux") {
-            let plain = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+            let plain =
+                socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
             assert_eq!(plain.bind(&listener.bind.into()).unwrap_err().kind(), ErrorKind::AddrInUse);
         }
     }
@@ -230,9 +258,10 @@ async fn partitioned_follower_leaves_the_isr_but_stays_alive() {
     let follower = cluster.broker_ids().into_iter().find(|id| *id != controller).unwrap();
     let mut client = connect(address(&cluster, controller)).await;
     type Cut = fn(&EmbeddedCluster, i32, i32) -> Result<FaultGuard, ClusterError>;
-    let ways: [Cut; 3] = [EmbeddedCluster::partition, EmbeddedCluster::partition_one_way, |cluster, a, b| {
-        cluster.partition_one_way(b, a)
-    }];
+    let ways: [Cut; 3] =
+        [EmbeddedCluster::partition, EmbeddedCluster::partition_one_way, |cluster, a, b| {
+            cluster.partition_one_way(b, a)
+        }];
     for cut in ways {
         let guard = cut(&cluster, controller, follower).unwrap();
         // A silent follower with all records stays in the ISR, so produce another record.
@@ -276,7 +305,9 @@ async fn pause_and_black_hole_can_be_combined() {
     let gone = cluster.leader("orders", 0).unwrap();
     cluster.pause(gone).unwrap();
     let hole = cluster.black_hole(gone).unwrap();
-    let moved = |cluster: &EmbeddedCluster| cluster.leader("orders", 0).is_some_and(|leader| leader != gone);
+    let moved = |cluster: &EmbeddedCluster| {
+        cluster.leader("orders", 0).is_some_and(|leader| leader != gone)
+    };
     cluster.wait("another leader", moved).await.unwrap();
     cluster.resume(gone).unwrap();
     cluster.create_topic("more", 1, 2).await.unwrap();
@@ -328,7 +359,9 @@ async fn full_disk_moves_all_leaderships() {
     assert_eq!(produce(&mut client, &request).await, ErrorCode::NONE);
     let (first, second) = (cluster.disk_full(full).unwrap(), cluster.disk_full(full).unwrap());
     assert_eq!(produce(&mut client, &request).await, ErrorCode::KAFKA_STORAGE_ERROR);
-    let moved = |cluster: &EmbeddedCluster| cluster.leader("orders", 0).is_some_and(|leader| leader != full);
+    let moved = |cluster: &EmbeddedCluster| {
+        cluster.leader("orders", 0).is_some_and(|leader| leader != full)
+    };
     cluster.wait("another leader", moved).await.unwrap();
     cluster.wait("the new leader's role", |cluster| cluster.is_ready("orders")).await.unwrap();
     drop(first);
@@ -361,7 +394,8 @@ async fn follower_with_a_full_disk_leaves_the_isr() {
     assert!((0..3).all(|number| cluster.isr("more", number).len() == 2));
     cluster.heal_all();
     for topic in ["orders", "more"] {
-        let whole = |cluster: &EmbeddedCluster| (0..3).all(|number| cluster.isr(topic, number).len() == 3);
+        let whole =
+            |cluster: &EmbeddedCluster| (0..3).all(|number| cluster.isr(topic, number).len() == 3);
         cluster.wait("a full ISR", whole).await.unwrap();
     }
     cluster.shutdown().await.unwrap();
@@ -370,7 +404,8 @@ async fn follower_with_a_full_disk_leaves_the_isr() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_35_failed_fsync_takes_the_logs_offline_until_recovery() {
     let builder = EmbeddedCluster::builder().brokers(1);
-    let builder = builder.configure(|config| config.fsync = milena_storage::FsyncPolicy::EveryBatch);
+    let builder =
+        builder.configure(|config| config.fsync = milena_storage::FsyncPolicy::EveryBatch);
     let cluster = builder.start().await.unwrap();
     cluster.create_topic("orders", 1, 1).await.unwrap();
     let request = produce_request(&cluster, 0, 10);
@@ -379,7 +414,11 @@ async fn log_35_failed_fsync_takes_the_logs_offline_until_recovery() {
     let failing = cluster.fsync_fails(1).unwrap();
     assert_eq!(produce(&mut client, &request).await, ErrorCode::KAFKA_STORAGE_ERROR);
     cluster.wait("no leader", |cluster| cluster.leader("orders", 0).is_none()).await.unwrap();
-    assert_eq!(cluster.isr("orders", 0), [1], "a replica with all acknowledged records stays in the ISR");
+    assert_eq!(
+        cluster.isr("orders", 0),
+        [1],
+        "a replica with all acknowledged records stays in the ISR"
+    );
     assert_eq!(produce(&mut client, &request).await, ErrorCode::KAFKA_STORAGE_ERROR);
     drop(failing);
     cluster.wait("it leads", |cluster| cluster.is_ready("orders")).await.unwrap();
@@ -414,11 +453,13 @@ async fn slow_disk_delays_only_its_own_writes() {
     cluster.shutdown().await.unwrap();
 }
 
-/// The write may wait for a disk that hangs. The new broker must not read the log before the write is complete.
+/// The write may wait for a disk that hangs. The new broker must not read the log before the write
+/// is complete.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_waits_for_the_last_write_of_the_killed_broker() {
     let cluster = three_brokers().await;
-    let writing = cluster.brokers.lock()[&1].context().replica_manager.partition("orders", 0).unwrap();
+    let writing =
+        cluster.brokers.lock()[&1].context().replica_manager.partition("orders", 0).unwrap();
     cluster.kill(1).unwrap();
     let mut restart = Box::pin(cluster.restart(1));
     let early = tokio::time::timeout(Duration::from_millis(200), &mut restart).await;
@@ -436,11 +477,13 @@ async fn clock_skew_changes_log_append_time() {
     let request = produce_request(&cluster, 0, 10);
     let mut client = connect(address(&cluster, 1)).await;
     let mut append_time = async || {
-        client.call(13, &request).await.unwrap().responses[0].partition_responses[0].log_append_time_ms
+        client.call(13, &request).await.unwrap().responses[0].partition_responses[0]
+            .log_append_time_ms
     };
     let hour = 3_600_000;
     let before = append_time().await;
-    let (first, second) = (cluster.clock_skew(1, 3 * hour).unwrap(), cluster.clock_skew(1, -hour).unwrap());
+    let (first, second) =
+        (cluster.clock_skew(1, 3 * hour).unwrap(), cluster.clock_skew(1, -hour).unwrap());
     assert!(append_time().await >= before + 2 * hour);
     drop(first);
     assert!(append_time().await < before);
@@ -452,11 +495,16 @@ async fn clock_skew_changes_log_append_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_fault_guards_do_not_end_later_faults() {
     let cluster = EmbeddedCluster::builder().brokers(2).start().await.unwrap();
-    let (healed, late) = (cluster.black_hole(1).unwrap(), cluster.delay(2, Duration::from_secs(9)).unwrap());
+    let (healed, late) =
+        (cluster.black_hole(1).unwrap(), cluster.delay(2, Duration::from_secs(9)).unwrap());
     cluster.heal(1).unwrap();
     let second = cluster.black_hole(1).unwrap();
     drop(healed);
-    assert_eq!(cluster.faults(1).unwrap(), ["black hole"], "the guard of a healed fault ended another fault");
+    assert_eq!(
+        cluster.faults(1).unwrap(),
+        ["black hole"],
+        "the guard of a healed fault ended another fault"
+    );
     let itself = cluster.partition(1, 1).unwrap_err();
     assert!(itself.to_string().contains("two different brokers"), "{itself}");
     let mut client = TcpStream::connect(address(&cluster, 2)).await.unwrap();
@@ -472,6 +520,9 @@ async fn old_fault_guards_do_not_end_later_faults() {
             }
         }
     };
-    assert!(tokio::time::timeout(WAIT_TIMEOUT, gone).await.is_ok(), "a port still accepts connections");
+    assert!(
+        tokio::time::timeout(WAIT_TIMEOUT, gone).await.is_ok(),
+        "a port still accepts connections"
+    );
     drop((second, late));
 }

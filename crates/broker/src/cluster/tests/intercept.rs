@@ -25,8 +25,11 @@ async fn error_applies_to_the_selected_requests_only() {
     let on = || Intercept::on(ApiKey::Produce);
     let _not_it = cluster.intercept(on().client_id("another"), error()).unwrap();
     let _not_there = cluster.intercept(on().broker(other), error()).unwrap();
-    let twice = cluster.intercept(on().client_id(CLIENT_ID).broker(leader).times(2), error()).unwrap();
-    for expected in [ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NONE] {
+    let twice =
+        cluster.intercept(on().client_id(CLIENT_ID).broker(leader).times(2), error()).unwrap();
+    for expected in
+        [ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::NONE]
+    {
         assert_eq!(produce(&mut client, &request).await, expected);
     }
     assert_eq!(end_offset(&cluster, leader), 1, "a rejected record was appended");
@@ -66,7 +69,9 @@ async fn lost_request_is_not_handled_but_a_lost_response_is() {
     let cluster = three_brokers().await;
     let leader = cluster.leader("orders", 0).unwrap();
     let on = || Intercept::on(ApiKey::Produce).client_id(CLIENT_ID).times(1);
-    for (action, appended) in [(InterceptAction::lose_request(), 0), (InterceptAction::lose_response(), 1)] {
+    for (action, appended) in
+        [(InterceptAction::lose_request(), 0), (InterceptAction::lose_response(), 1)]
+    {
         let _lost = cluster.intercept(on(), action).unwrap();
         let mut client = connect(address(&cluster, leader)).await;
         let request = produce_request(&cluster, 0, 10);
@@ -74,7 +79,10 @@ async fn lost_request_is_not_handled_but_a_lost_response_is() {
         // The intercept counts a request when it arrives.
         let taken = |cluster: &EmbeddedCluster| cluster.intercepts.all_used_up();
         cluster.wait("the request", taken).await.unwrap();
-        cluster.wait("its record", |cluster| end_offset(cluster, leader) == appended).await.unwrap();
+        cluster
+            .wait("its record", |cluster| end_offset(cluster, leader) == appended)
+            .await
+            .unwrap();
         // The connection with the lost response is blocked, so use another one.
         let mut client = connect(address(&cluster, leader)).await;
         client.call(0, &ApiVersionsRequest::default()).await.unwrap();
@@ -116,7 +124,8 @@ async fn fault_list_shows_the_remaining_intercepts() {
         &[],
     ] {
         assert_eq!(cluster.faults(1).unwrap(), left);
-        let response = connect(address(&cluster, 1)).await.call(0, &ApiVersionsRequest::default()).await;
+        let response =
+            connect(address(&cluster, 1)).await.call(0, &ApiVersionsRequest::default()).await;
         assert_eq!(response.is_ok(), left.is_empty());
     }
     cluster.shutdown().await.unwrap();
@@ -155,14 +164,15 @@ async fn controller_retries_after_an_error_response() {
     cluster.shutdown().await.unwrap();
 }
 
-/// STALE_CONTROLLER_EPOCH means that there is a newer controller, so this one must resign. There are several rounds, because the same
-/// broker can win the next election.
+/// STALE_CONTROLLER_EPOCH means that there is a newer controller, so this one must resign. There
+/// are several rounds, because the same broker can win the next election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn create_topics_returns_when_the_controller_resigns() {
     let cluster = three_brokers().await;
     for round in 0..6 {
         let refusal = InterceptAction::error(ErrorCode::STALE_CONTROLLER_EPOCH);
-        let _once = cluster.intercept(Intercept::on(ApiKey::LeaderAndIsr).times(1), refusal).unwrap();
+        let _once =
+            cluster.intercept(Intercept::on(ApiKey::LeaderAndIsr).times(1), refusal).unwrap();
         let name = format!("topic-{round}");
         let created = tokio::time::timeout(WAIT_TIMEOUT, cluster.create_topic(&name, 3, 3)).await;
         created.expect("the request has waited for its own timeout").unwrap();
@@ -171,12 +181,16 @@ async fn create_topics_returns_when_the_controller_resigns() {
     cluster.shutdown().await.unwrap();
 }
 
-/// The intercept runs on the thread that handles the request. The runtime of this test has one thread.
+/// The intercept runs on the thread that handles the request. The runtime of this test has one
+/// thread.
 #[tokio::test]
 async fn large_requests_are_handled_off_the_runtime() {
     let cluster = broker_on_this_runtime().await;
     let topics = |count| {
-        let name = |number| MetadataRequestTopic { name: Some(format!("t{number}")), ..Default::default() };
+        let name = |number| MetadataRequestTopic {
+            name: Some(format!("t{number}")),
+            ..Default::default()
+        };
         Some((0..count).map(name).collect())
     };
     assert!(is_handled_on_the_runtime(&cluster, topics(1)).await);
@@ -195,7 +209,12 @@ async fn large_responses_are_created_outside_the_runtime_threads() {
 }
 
 async fn broker_on_this_runtime() -> EmbeddedCluster {
-    EmbeddedCluster::builder().runtime(tokio::runtime::Handle::current()).brokers(1).start().await.unwrap()
+    EmbeddedCluster::builder()
+        .runtime(tokio::runtime::Handle::current())
+        .brokers(1)
+        .start()
+        .await
+        .unwrap()
 }
 
 async fn is_handled_on_the_runtime(
@@ -204,8 +223,9 @@ async fn is_handled_on_the_runtime(
 ) -> bool {
     let handled_on = Arc::new(Mutex::new(None));
     let seen = handled_on.clone();
-    let inspect =
-        InterceptAction::change::<MetadataRequest>(move |_| *seen.lock() = Some(thread::current().id()));
+    let inspect = InterceptAction::change::<MetadataRequest>(move |_| {
+        *seen.lock() = Some(thread::current().id())
+    });
     let _intercept = cluster.intercept(Intercept::on(ApiKey::Metadata), inspect).unwrap();
     let mut client = connect(address(cluster, 1)).await;
     client.call(12, &MetadataRequest { topics, ..Default::default() }).await.unwrap();

@@ -21,7 +21,10 @@ async fn created_topic_is_ready_at_once() {
     );
     let too_many = cluster.create_topic("more", 1, 4).await.unwrap_err();
     assert!(
-        matches!(too_many, ClusterError::Refused { code: ErrorCode::INVALID_REPLICATION_FACTOR, .. }),
+        matches!(
+            too_many,
+            ClusterError::Refused { code: ErrorCode::INVALID_REPLICATION_FACTOR, .. }
+        ),
         "{too_many}"
     );
     cluster.shutdown().await.unwrap();
@@ -29,12 +32,18 @@ async fn created_topic_is_ready_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_topic_gets_a_replica_on_an_unavailable_broker_only_if_it_needs_all() {
-    let cluster =
-        EmbeddedCluster::builder().session_timeout(Duration::from_millis(400)).start().await.unwrap();
+    let cluster = EmbeddedCluster::builder()
+        .session_timeout(Duration::from_millis(400))
+        .start()
+        .await
+        .unwrap();
     let without = async |id: i32, topic: &str| {
         cluster.create_topic(topic, 6, 1).await.unwrap();
         let leaders: Vec<_> = (0..6).map(|number| cluster.leader(topic, number)).collect();
-        assert!(leaders.iter().all(|leader| leader.is_some_and(|leader| leader != id)), "{id}: {leaders:?}");
+        assert!(
+            leaders.iter().all(|leader| leader.is_some_and(|leader| leader != id)),
+            "{id}: {leaders:?}"
+        );
         let on_all = format!("{topic}-on-all");
         cluster.create_topic(&on_all, 1, 3).await.unwrap();
         let partition = cluster.registry.cluster_state().partition(&on_all, 0).cloned().unwrap();
@@ -61,7 +70,8 @@ async fn new_topic_gets_a_replica_on_an_unavailable_broker_only_if_it_needs_all(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn error_names_the_partitions_that_are_not_ready() {
-    let cluster = EmbeddedCluster::builder().session_timeout(Duration::from_hours(1)).start().await.unwrap();
+    let cluster =
+        EmbeddedCluster::builder().session_timeout(Duration::from_hours(1)).start().await.unwrap();
     cluster.create_topic("orders", 3, 1).await.unwrap();
     assert_eq!(cluster.missing_parts("orders"), ["not all brokers know its leaders"]);
     let killed = cluster.leader("orders", 1).unwrap();
@@ -124,9 +134,10 @@ async fn restarted_cluster_has_the_same_id_and_topics() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_cluster_settings_are_rejected() {
-    for builder in
-        [EmbeddedCluster::builder().brokers(0), EmbeddedCluster::builder().session_timeout(Duration::ZERO)]
-    {
+    for builder in [
+        EmbeddedCluster::builder().brokers(0),
+        EmbeddedCluster::builder().session_timeout(Duration::ZERO),
+    ] {
         let error = builder.start().await.unwrap_err();
         assert!(matches!(error, ClusterError::Cluster(BrokerError::InvalidConfig(_))), "{error}");
     }
@@ -134,17 +145,22 @@ async fn invalid_cluster_settings_are_rejected() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_broker_is_replaced_and_returns_as_a_follower() {
-    let cluster =
-        EmbeddedCluster::builder().session_timeout(Duration::from_millis(400)).start().await.unwrap();
+    let cluster = EmbeddedCluster::builder()
+        .session_timeout(Duration::from_millis(400))
+        .start()
+        .await
+        .unwrap();
     cluster.create_topic("orders", 1, 3).await.unwrap();
     let paused = cluster.leader("orders", 0).unwrap();
     cluster.pause(paused).unwrap();
-    let moved =
-        |cluster: &EmbeddedCluster| cluster.leader("orders", 0).is_some_and(|leader| leader != paused);
+    let moved = |cluster: &EmbeddedCluster| {
+        cluster.leader("orders", 0).is_some_and(|leader| leader != paused)
+    };
     cluster.wait("another leader", moved).await.unwrap();
     cluster.wait("it serves", |cluster| cluster.is_ready("orders")).await.unwrap();
     let leads = |cluster: &EmbeddedCluster| {
-        let partition = cluster.brokers.lock()[&paused].context().replica_manager.partition("orders", 0);
+        let partition =
+            cluster.brokers.lock()[&paused].context().replica_manager.partition("orders", 0);
         partition.unwrap().check_leader(-1).is_ok()
     };
     assert!(leads(&cluster), "a paused broker does not learn of the new leader");
@@ -169,7 +185,10 @@ async fn dropped_cluster_ends_its_paused_brokers() {
     drop(cluster);
     // The directories are unlocked when the last task has ended.
     let next = builder().start().await.unwrap();
-    assert!(nodes.iter().all(|context| context.upgrade().is_none()), "a task of a broker is still running");
+    assert!(
+        nodes.iter().all(|context| context.upgrade().is_none()),
+        "a task of a broker is still running"
+    );
     for address in bootstrap.split(',').filter(|address| !next.bootstrap().contains(address)) {
         assert!(
             tokio::net::TcpStream::connect(address).await.is_err(),
@@ -219,7 +238,8 @@ async fn infinite_intervals_are_allowed() {
         config.log_cleaner_backoff = Duration::MAX;
         config.leader_imbalance_check_interval = Duration::MAX;
     };
-    let builder = EmbeddedCluster::builder().brokers(2).session_timeout(Duration::MAX).configure(never);
+    let builder =
+        EmbeddedCluster::builder().brokers(2).session_timeout(Duration::MAX).configure(never);
     let cluster = builder.start().await.unwrap();
     cluster.create_topic("orders", 2, 2).await.unwrap();
     // Its session never times out, but the broker can still return.
@@ -291,7 +311,8 @@ fn cluster_01_cluster_outlives_the_runtime_of_its_start() {
     });
 }
 
-/// The clock of the test jumps whenever the test waits. That must not end the waits and sessions of the cluster.
+/// The clock of the test jumps whenever the test waits. That must not end the waits and sessions of
+/// the cluster.
 #[tokio::test(start_paused = true)]
 async fn cluster_01_test_may_block_and_pause_its_clock() {
     let cluster = EmbeddedCluster::builder().brokers(1).start_blocking().unwrap();
@@ -304,12 +325,15 @@ async fn cluster_01_test_may_block_and_pause_its_clock() {
 #[tokio::test]
 async fn cluster_04_directory_of_another_program_is_not_changed() {
     let of_kafka = ["meta.properties", ".lock"];
-    for files in [&["logs"][..], &["cluster.log"], &["milena.json"], &of_kafka, &["client.properties"]] {
+    for files in
+        [&["logs"][..], &["cluster.log"], &["milena.json"], &of_kafka, &["client.properties"]]
+    {
         let dir = tempfile::tempdir().unwrap();
         for file in files {
             std::fs::write(dir.path().join(file), "precious").unwrap();
         }
-        let is_named = |error| matches!(error, BrokerError::ForeignFile(path) if path.ends_with(files[0]));
+        let is_named =
+            |error| matches!(error, BrokerError::ForeignFile(path) if path.ends_with(files[0]));
         let cluster = EmbeddedCluster::builder().data_dir(dir.path()).secured().start().await;
         assert!(
             matches!(cluster.map(drop), Err(ClusterError::Cluster(BrokerError::ForeignFile(_)))),
@@ -318,7 +342,9 @@ async fn cluster_04_directory_of_another_program_is_not_changed() {
         // Only a secured cluster writes that file.
         if files[0] != "client.properties" {
             assert!(is_named(Broker::start(BrokerConfig::new(dir.path())).await.unwrap_err()));
-            assert!(is_named(Broker::start_or_join(BrokerConfig::new(dir.path())).await.unwrap_err()));
+            assert!(is_named(
+                Broker::start_or_join(BrokerConfig::new(dir.path())).await.unwrap_err()
+            ));
         }
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), files.len());
     }

@@ -26,12 +26,14 @@ async fn send(cluster: &EmbeddedCluster, topic: &str, value: &str, acks: i16) ->
     let Some(address) = leader else { return false };
     let Ok(mut connection) = connect(address).await else { return false };
     let id = cluster.registry.cluster_state().topics[topic].id;
-    let response =
-        connection.call(13, &produce_request(id, 0, record(value.as_bytes(), Seal::default()), acks)).await;
+    let response = connection
+        .call(13, &produce_request(id, 0, record(value.as_bytes(), Seal::default()), acks))
+        .await;
     response.is_ok_and(|response| response.responses[0].partition_responses[0].error_code.is_ok())
 }
 
-/// Plays a scenario against a producer that repeats each record until it is acknowledged. Returns the acknowledged values.
+/// Plays a scenario against a producer that repeats each record until it is acknowledged. Returns
+/// the acknowledged values.
 async fn play(cluster: &EmbeddedCluster, scenario: Scenario, acks: i16) -> Vec<String> {
     let is_over = AtomicBool::new(false);
     let producer = async {
@@ -57,7 +59,11 @@ async fn play(cluster: &EmbeddedCluster, scenario: Scenario, acks: i16) -> Vec<S
 
 async fn counted(cluster: &EmbeddedCluster, kind: FindingKind) -> usize {
     let findings = cluster.report().await.unwrap().findings;
-    findings.iter().filter(|finding| finding.kind == kind).map(|finding| finding.count as usize).sum()
+    findings
+        .iter()
+        .filter(|finding| finding.kind == kind)
+        .map(|finding| finding.count as usize)
+        .sum()
 }
 
 #[tokio::test]
@@ -67,7 +73,8 @@ async fn check_01_unreplicated_leader_loses_only_with_acks_1() {
         let acknowledged = play(&cluster, Scenario::UnreplicatedLeaderDies, acks).await;
         cluster.produce("t", 0, &[NewRecord::default()]).await.unwrap();
         let kept = cluster.records("t").await.unwrap();
-        let is_kept = |value: &[u8]| kept.iter().any(|record| record.value.as_deref() == Some(value));
+        let is_kept =
+            |value: &[u8]| kept.iter().any(|record| record.value.as_deref() == Some(value));
         (
             acknowledged.iter().filter(|value| !is_kept(value.as_bytes())).count(),
             counted(&cluster, FindingKind::Lost).await,
@@ -93,8 +100,9 @@ async fn check_01_lost_acknowledgements_double_records_on_one_broker() {
 async fn check_01_outage_begins_during_a_write() {
     let cluster = start(1).await;
     cluster.start_journal();
-    let was_killed =
-        || cluster.journal.copy().unwrap().faults.iter().any(|fault| fault.what.starts_with("kill"));
+    let was_killed = || {
+        cluster.journal.copy().unwrap().faults.iter().any(|fault| fault.what.starts_with("kill"))
+    };
     let producer = async {
         let mut pace = interval(Duration::from_millis(40));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -117,7 +125,10 @@ async fn check_03_kill_does_not_count_as_a_close_by_the_client() {
     let mut connection = connect(cluster.bootstrap().parse().unwrap()).await.unwrap();
     connection.call(12, &MetadataRequest::default()).await.unwrap();
     cluster.kill(1).unwrap();
-    cluster.wait("its end", |cluster| !cluster.journal.status().clients[0].is_connected).await.unwrap();
+    cluster
+        .wait("its end", |cluster| !cluster.journal.status().clients[0].is_connected)
+        .await
+        .unwrap();
     assert!(!cluster.journal.status().clients[0].has_ended);
 }
 
@@ -172,15 +183,21 @@ async fn check_12_intercept_selects_a_topic_and_a_share() {
     let cluster = start(1).await;
     cluster.create_topic("other", 1, 1).await.unwrap();
     let refuse = || InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
-    let fault = cluster.intercept(Intercept::on(ApiKey::Produce).topic("t").fraction(0.5), refuse()).unwrap();
+    let fault = cluster
+        .intercept(Intercept::on(ApiKey::Produce).topic("t").fraction(0.5), refuse())
+        .unwrap();
     let mut results = Vec::new();
     for topic in ["t", "other", "other", "t", "t", "t"] {
         results.push(send(&cluster, topic, "a", 1).await);
     }
-    assert_eq!((&results[..], fault.hits()), (&[true, true, true, false, true, false][..], Some(2)));
-    for invalid in
-        [Intercept::on(ApiKey::Heartbeat).topic("t"), Intercept::on(ApiKey::Produce).fraction(f64::NAN)]
-    {
+    assert_eq!(
+        (&results[..], fault.hits()),
+        (&[true, true, true, false, true, false][..], Some(2))
+    );
+    for invalid in [
+        Intercept::on(ApiKey::Heartbeat).topic("t"),
+        Intercept::on(ApiKey::Produce).fraction(f64::NAN),
+    ] {
         cluster.intercept(invalid, refuse()).unwrap_err();
     }
 }
@@ -188,8 +205,9 @@ async fn check_12_intercept_selects_a_topic_and_a_share() {
 #[tokio::test]
 async fn check_12_intercept_spares_followers() {
     let cluster = start(2).await;
-    let fault =
-        cluster.intercept(Intercept::on(ApiKey::Fetch).times(3), InterceptAction::lose_request()).unwrap();
+    let fault = cluster
+        .intercept(Intercept::on(ApiKey::Fetch).times(3), InterceptAction::lose_request())
+        .unwrap();
     assert!(send(&cluster, "t", "a", -1).await && send(&cluster, "t", "b", -1).await);
     assert_eq!(fault.hits(), Some(0));
 }
@@ -205,9 +223,14 @@ async fn check_13_each_fault_has_its_time_in_the_journal() {
     cluster.pause(1).unwrap();
     cluster.heal(1).unwrap();
     let faults = cluster.journal.copy().unwrap().faults;
-    let faults: Vec<_> = faults.iter().map(|fault| (fault.what.as_str(), fault.to.is_some())).collect();
+    let faults: Vec<_> =
+        faults.iter().map(|fault| (fault.what.as_str(), fault.to.is_some())).collect();
     assert_eq!(
         faults,
-        [("delay 1 by 1ms", true), ("intercept Metadata on broker 1: disconnect", true), ("pause 1", false)]
+        [
+            ("delay 1 by 1ms", true),
+            ("intercept Metadata on broker 1: disconnect", true),
+            ("pause 1", false)
+        ]
     );
 }

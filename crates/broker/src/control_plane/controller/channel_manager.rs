@@ -26,9 +26,11 @@ use crate::tasks::{BoxFuture, TaskGate};
 /// Pause before another attempt to reach a broker.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// Receives the brokers' responses (Kafka: `ControllerEventManager`). A channel sends its next request when the future is done.
+/// Receives the brokers' responses (Kafka: `ControllerEventManager`). A channel sends its next
+/// request when the future is done.
 pub(super) trait ControllerEvents: Debug + Send + Sync {
-    /// Called when a broker has handled a request of the controller with this epoch. `failed` has the partitions whose log it cannot use.
+    /// Called when a broker has handled a request of the controller with this epoch. `failed` has
+    /// the partitions whose log it cannot use.
     fn response_received(
         self: Arc<Self>,
         controller_epoch: i32,
@@ -40,9 +42,9 @@ pub(super) trait ControllerEvents: Debug + Send + Sync {
     fn later_controller_found(self: Arc<Self>, controller_epoch: i32) -> BoxFuture<'static, ()>;
 }
 
-/// The connections of a controller (Kafka: `ControllerChannelManager`). Each broker gets its requests one by one, in order. A request is
-/// repeated until the broker responds or dies. The broker rejects requests that arrive out of order
-/// ([`ControlFence`](super::ControlFence)).
+/// The connections of a controller (Kafka: `ControllerChannelManager`). Each broker gets its
+/// requests one by one, in order. A request is repeated until the broker responds or dies. The
+/// broker rejects requests that arrive out of order ([`ControlFence`](super::ControlFence)).
 #[derive(Debug)]
 pub(super) struct ControllerChannelManager {
     listener: String,
@@ -78,8 +80,9 @@ impl ControllerChannelManager {
 
     /// Opens channels to new brokers, and closes those to dead ones.
     pub(super) fn brokers_changed(&mut self, brokers: &BTreeMap<i32, RegisteredBroker>) {
-        self.channels
-            .retain(|id, channel| brokers.get(id).is_some_and(|broker| broker.epoch == channel.broker_epoch));
+        self.channels.retain(|id, channel| {
+            brokers.get(id).is_some_and(|broker| broker.epoch == channel.broker_epoch)
+        });
         for (id, broker) in brokers {
             if self.channels.contains_key(id) {
                 continue;
@@ -96,7 +99,8 @@ impl ControllerChannelManager {
             let (queue, inbox) = unbounded_channel();
             let (events, broker_epoch) = (Weak::clone(&self.events), broker.epoch);
             let connector = self.connector.clone();
-            let task = RequestSendTask { events, connector, broker: *id, endpoint, connection: None };
+            let task =
+                RequestSendTask { events, connector, broker: *id, endpoint, connection: None };
             let task = self.gate.spawn(task.run(inbox)).abort_handle();
             self.channels.insert(*id, BrokerChannel { broker_epoch, queue, task });
         }
@@ -104,7 +108,8 @@ impl ControllerChannelManager {
 
     pub(super) fn send(&self, request: ControlRequest) {
         if let Some(channel) = self.channels.get(&request.broker) {
-            // The send fails if the task has ended, because there is a newer controller or a newer registration of the broker.
+            // The send fails if the task has ended, because there is a newer controller or a newer
+            // registration of the broker.
             let _ended = channel.queue.send(request);
         }
     }
@@ -119,12 +124,15 @@ struct RequestSendTask {
     connection: Option<InterBrokerConnection>,
 }
 
-/// Whether the request must not be repeated after this error: there is a newer controller, the broker has registered again, or it has
-/// handled a later request. All other errors are retried, because no other broker would send these changes.
+/// Whether the request must not be repeated after this error: there is a newer controller, the
+/// broker has registered again, or it has handled a later request. All other errors are retried,
+/// because no other broker would send these changes.
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,
-        ErrorCode::STALE_CONTROLLER_EPOCH | ErrorCode::STALE_BROKER_EPOCH | ErrorCode::INVALID_UPDATE_VERSION
+        ErrorCode::STALE_CONTROLLER_EPOCH
+            | ErrorCode::STALE_BROKER_EPOCH
+            | ErrorCode::INVALID_UPDATE_VERSION
     )
 }
 

@@ -8,13 +8,14 @@ use super::{ControlBody, ControlRequest, ControlStamp, Effect, RequestId};
 use crate::cluster_state::TopicState;
 use crate::metadata_cache::{LEADER_DURING_DELETE, MetadataUpdate, PartitionUpdate, TopicUpdate};
 use crate::replica_manager::{
-    EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition,
-    StopReplicaTopic,
+    EPOCH_DURING_DELETE, LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica,
+    StopReplicaPartition, StopReplicaTopic,
 };
 
 impl ControllerEngine {
-    /// Combines the requests of several decisions. Separate requests would make the brokers' work grow with the square of their number. Use
-    /// it only for decisions that do not depend on responses to earlier ones.
+    /// Combines the requests of several decisions. Separate requests would make the brokers' work
+    /// grow with the square of their number. Use it only for decisions that do not depend on
+    /// responses to earlier ones.
     pub(crate) fn batched<T>(&mut self, decide: impl FnOnce(&mut Self) -> T) -> T {
         self.collected = Some(Batch::default());
         let response = decide(self);
@@ -25,8 +26,8 @@ impl ControllerEngine {
         response
     }
 
-    /// Saves the state, then sends the changes: first the roles, so that few clients see a leader that does not know its role yet, then the
-    /// metadata, and deletions last.
+    /// Saves the state, then sends the changes: first the roles, so that few clients see a leader
+    /// that does not know its role yet, then the metadata, and deletions last.
     pub(super) fn commit(&mut self, batch: &Batch) {
         if let Some(collected) = &mut self.collected {
             return collected.merge(batch);
@@ -73,7 +74,8 @@ impl ControllerEngine {
                 })
             })
             .collect();
-        let leaders = topics.iter().flat_map(|topic| topic.partitions.iter().map(|(_, state)| state.leader));
+        let leaders =
+            topics.iter().flat_map(|topic| topic.partitions.iter().map(|(_, state)| state.leader));
         let leaders: BTreeSet<i32> = leaders.collect();
         let live_leaders = leaders.into_iter().filter_map(|id| self.live_leader(id)).collect();
         LeaderAndIsr { topics, live_leaders }
@@ -94,7 +96,9 @@ impl ControllerEngine {
             update
         });
         let changed = self.topics_of(&batch.announced, is_new);
-        deleted.chain(changed.map(|(name, topic, numbers)| self.topic_update(name, topic, numbers))).collect()
+        deleted
+            .chain(changed.map(|(name, topic, numbers)| self.topic_update(name, topic, numbers)))
+            .collect()
     }
 
     fn stop_replica(&self, broker: i32, batch: &Batch) -> StopReplica {
@@ -108,7 +112,8 @@ impl ControllerEngine {
                 delete: true,
             };
             let partitions: Vec<_> = hosted.map(|(number, _)| delete(number)).collect();
-            (!partitions.is_empty()).then(|| StopReplicaTopic { name: name.as_str().into(), partitions })
+            (!partitions.is_empty())
+                .then(|| StopReplicaTopic { name: name.as_str().into(), partitions })
         });
         let stopped = batch.stopped.get(&broker).into_iter().flatten();
         let stopped = stopped.map(|(name, partitions)| StopReplicaTopic {
@@ -124,7 +129,8 @@ impl ControllerEngine {
         some: &'a Partitions,
         all: bool,
     ) -> impl Iterator<Item = (&'a String, &'a Arc<TopicState>, Option<&'a BTreeSet<i32>>)> {
-        let every = self.state.topics.iter().filter(move |_| all).map(|(name, topic)| (name, topic, None));
+        let every =
+            self.state.topics.iter().filter(move |_| all).map(|(name, topic)| (name, topic, None));
         let some = some.iter().filter(move |_| !all).filter_map(|(name, numbers)| {
             let topic = self.state.topics.get(name)?;
             Some((name, topic, Some(numbers)))
@@ -140,13 +146,20 @@ impl ControllerEngine {
         self.state.deleting.iter().filter(move |(name, _)| all || batch.deleted.contains(*name))
     }
 
-    fn topic_update(&self, name: &str, topic: &TopicState, numbers: Option<&BTreeSet<i32>>) -> TopicUpdate {
+    fn topic_update(
+        &self,
+        name: &str,
+        topic: &TopicState,
+        numbers: Option<&BTreeSet<i32>>,
+    ) -> TopicUpdate {
         let partitions = (0i32..).zip(&topic.partitions);
         let partitions = partitions
             .filter(|(number, _)| numbers.is_none_or(|numbers| numbers.contains(number)))
             .map(|(partition, state)| {
-                // Only replicas with a failed disk. The metadata cache itself adds those on dead brokers.
-                let has_failed = |id: &i32| self.is_alive(*id) && !self.is_online(*id, name, partition);
+                // Only replicas with a failed disk. The metadata cache itself adds those on dead
+                // brokers.
+                let has_failed =
+                    |id: &i32| self.is_alive(*id) && !self.is_online(*id, name, partition);
                 PartitionUpdate {
                     partition,
                     leader: state.leader,
@@ -171,9 +184,15 @@ impl ControllerEngine {
     fn send(&mut self, broker: i32, body: ControlBody) {
         let Some(broker_epoch) = self.live.get(&broker).map(|broker| broker.epoch) else { return };
         let mut topics: Vec<Arc<str>> = match &body {
-            ControlBody::LeaderAndIsr(body) => body.topics.iter().map(|topic| topic.name.clone()).collect(),
-            ControlBody::UpdateMetadata(body) => body.topics.iter().map(|topic| topic.name.clone()).collect(),
-            ControlBody::StopReplica(body) => body.topics.iter().map(|topic| topic.name.clone()).collect(),
+            ControlBody::LeaderAndIsr(body) => {
+                body.topics.iter().map(|topic| topic.name.clone()).collect()
+            }
+            ControlBody::UpdateMetadata(body) => {
+                body.topics.iter().map(|topic| topic.name.clone()).collect()
+            }
+            ControlBody::StopReplica(body) => {
+                body.topics.iter().map(|topic| topic.name.clone()).collect()
+            }
         };
         topics.sort_unstable();
         self.next_request += 1;
@@ -182,6 +201,12 @@ impl ControllerEngine {
         let controller_epoch = self.state.controller_epoch;
         let stamp = ControlStamp { controller_epoch, broker_epoch, sequence: self.next_request };
         let controller_id = self.config.node_id;
-        self.effects.push_back(Effect::Send(ControlRequest { id, broker, controller_id, stamp, body }));
+        self.effects.push_back(Effect::Send(ControlRequest {
+            id,
+            broker,
+            controller_id,
+            stamp,
+            body,
+        }));
     }
 }

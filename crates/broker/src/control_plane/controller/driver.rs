@@ -55,9 +55,10 @@ pub(crate) enum ControlTransport {
 
 /// The controller for one broker.
 ///
-/// While this broker is the active controller, each method is one transaction: the engine decides, the state is saved, and the requests to
-/// the brokers are queued. This runs on a blocking thread, because it syncs files, and it is completed even if the caller drops the future.
-/// On other brokers, the methods return NOT_CONTROLLER.
+/// While this broker is the active controller, each method is one transaction: the engine decides,
+/// the state is saved, and the requests to the brokers are queued. This runs on a blocking thread,
+/// because it syncs files, and it is completed even if the caller drops the future. On other
+/// brokers, the methods return NOT_CONTROLLER.
 #[derive(Debug)]
 pub(crate) struct Controller {
     config: ControllerConfig,
@@ -68,7 +69,8 @@ pub(crate) struct Controller {
     /// Locked while the state is saved.
     active: Mutex<Option<ActiveController>>,
     is_active: Arc<AtomicBool>,
-    /// Wakes waiting requests after each event of the active controller, and at its end. A watch channel would wake them in random order.
+    /// Wakes waiting requests after each event of the active controller, and at its end. A watch
+    /// channel would wake them in random order.
     events: Arc<Notify>,
     /// Start of the engine's time.
     started: Instant,
@@ -83,8 +85,9 @@ struct ActiveController {
     _is_active: IsActive,
 }
 
-/// Sets `Controller::is_active` until it is dropped, and then wakes the waiting requests. A former controller gets no further responses
-/// from the brokers, so a CreateTopics would otherwise wait for its whole timeout.
+/// Sets `Controller::is_active` until it is dropped, and then wakes the waiting requests. A former
+/// controller gets no further responses from the brokers, so a CreateTopics would otherwise wait
+/// for its whole timeout.
 #[derive(Debug)]
 struct IsActive {
     flag: Arc<AtomicBool>,
@@ -130,8 +133,8 @@ impl Controller {
         self.apply_view(self.active.lock(), view, broker_epoch);
     }
 
-    /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A state from before an election would
-    /// make the new controller resign.
+    /// Like [`registry_changed`](Self::registry_changed), with the current state of the registry. A
+    /// state from before an election would make the new controller resign.
     pub(crate) fn check_registry(&self, broker_epoch: i64) {
         let active = self.active.lock();
         let view = self.registry.watch().borrow().clone();
@@ -145,7 +148,8 @@ impl Controller {
         broker_epoch: i64,
     ) {
         let own = self.config.node_id;
-        let is_registered = view.brokers.get(&own).is_some_and(|broker| broker.epoch == broker_epoch);
+        let is_registered =
+            view.brokers.get(&own).is_some_and(|broker| broker.epoch == broker_epoch);
         if active.as_ref().is_some_and(|active| Some(active.info) != view.controller) {
             tracing::info!(broker = own, "this broker is no longer the controller");
             *active = None;
@@ -153,12 +157,22 @@ impl Controller {
         if view.controller.is_none() && is_registered {
             match self.registry.elect(own, broker_epoch) {
                 Ok((info, state)) => {
-                    tracing::info!(broker = own, epoch = info.epoch, "this broker is the controller");
+                    tracing::info!(
+                        broker = own,
+                        epoch = info.epoch,
+                        "this broker is the controller"
+                    );
                     let engine = ControllerEngine::elected(self.config.clone(), state);
                     let _is_active = IsActive::new(self);
-                    *active = Some(ActiveController { info, engine, channels: self.channels(), _is_active });
+                    *active = Some(ActiveController {
+                        info,
+                        engine,
+                        channels: self.channels(),
+                        _is_active,
+                    });
                 }
-                // Another broker was elected, or the session of this one has timed out. The registry will report it.
+                // Another broker was elected, or the session of this one has timed out. The
+                // registry will report it.
                 Err(error) => tracing::debug!(broker = own, %error, "not elected"),
             }
         }
@@ -197,8 +211,9 @@ impl Controller {
         loop {
             let event = self.events.notified();
             let controller = self.clone();
-            let read_state =
-                move || controller.active.lock().as_ref().map(|active| active.engine.next_timeout());
+            let read_state = move || {
+                controller.active.lock().as_ref().map(|active| active.engine.next_timeout())
+            };
             let Ok(next) = blocking(read_state).await else { return };
             let due = match next {
                 None => None,
@@ -228,7 +243,12 @@ impl Controller {
         }
     }
 
-    async fn handle_response(self: Arc<Self>, epoch: i32, id: RequestId, failed: Vec<(Arc<str>, i32)>) {
+    async fn handle_response(
+        self: Arc<Self>,
+        epoch: i32,
+        id: RequestId,
+        failed: Vec<(Arc<str>, i32)>,
+    ) {
         let handle = move |engine: &mut ControllerEngine| {
             if engine.controller_epoch() == epoch {
                 engine.handle_response(id, &failed);
@@ -243,7 +263,8 @@ impl Controller {
         let done = blocking(move || {
             let info = self.active.lock().as_ref().map(|active| active.info);
             if let Some(info) = info.filter(|info| info.epoch == epoch) {
-                // Resigning starts an election. That is also right if the broker was wrong and there is no newer controller.
+                // Resigning starts an election. That is also right if the broker was wrong and
+                // there is no newer controller.
                 self.resign_if_active(info);
             }
         });
@@ -258,8 +279,8 @@ impl Controller {
         }
     }
 
-    /// Whether this is a single broker. It has no task that watches the registry, so code that changes the registry must call
-    /// [`check_registry`](Self::check_registry).
+    /// Whether this is a single broker. It has no task that watches the registry, so code that
+    /// changes the registry must call [`check_registry`](Self::check_registry).
     pub(crate) fn is_alone(&self) -> bool {
         matches!(self.delivery, ControlTransport::Local(_))
     }
@@ -275,8 +296,9 @@ impl Controller {
         self.active.lock()
     }
 
-    /// Creates topics. Each one succeeds or fails on its own, unless the request has too many partitions. Waits up to `wait` until all
-    /// brokers know the topics and all partitions have a leader.
+    /// Creates topics. Each one succeeds or fails on its own, unless the request has too many
+    /// partitions. Waits up to `wait` until all brokers know the topics and all partitions have a
+    /// leader.
     pub(crate) async fn create_topics(
         self: &Arc<Self>,
         topics: Vec<CreateTopic>,
@@ -288,14 +310,19 @@ impl Controller {
         let handle = move |engine: &mut ControllerEngine| {
             engine.check_total_created(&topics)?;
             Ok(engine.batched(|engine| {
-                topics.into_iter().map(|topic| engine.handle_create_topic(topic, validate_only)).collect()
+                topics
+                    .into_iter()
+                    .map(|topic| engine.handle_create_topic(topic, validate_only))
+                    .collect()
             }))
         };
-        let responses = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
+        let responses =
+            self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
         self.wait_for_brokers(names, responses, validate_only, wait).await
     }
 
-    /// Deletes topics. Each one succeeds or fails on its own. Waits up to `wait` until all brokers have deleted them.
+    /// Deletes topics. Each one succeeds or fails on its own. Waits up to `wait` until all brokers
+    /// have deleted them.
     pub(crate) async fn delete_topics(
         self: &Arc<Self>,
         topics: Vec<TopicSelector>,
@@ -303,7 +330,9 @@ impl Controller {
     ) -> Vec<Result<(String, Uuid), ControllerError>> {
         let count = topics.len();
         let handle = move |engine: &mut ControllerEngine| {
-            engine.batched(|engine| topics.iter().map(|topic| engine.handle_delete_topic(topic)).collect())
+            engine.batched(|engine| {
+                topics.iter().map(|topic| engine.handle_delete_topic(topic)).collect()
+            })
         };
         let responses: Vec<Result<(String, Uuid), _>> =
             self.run(handle).await.unwrap_or_else(|error| vec![Err(error); count]);
@@ -324,7 +353,8 @@ impl Controller {
         let count = topics.len();
         let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
         let handle = move |engine: &mut ControllerEngine| {
-            let wanted: Vec<_> = topics.iter().map(|topic| (topic.name.as_str(), topic.count)).collect();
+            let wanted: Vec<_> =
+                topics.iter().map(|topic| (topic.name.as_str(), topic.count)).collect();
             engine.check_total_added(&wanted)?;
             Ok(engine.batched(|engine| {
                 let grow = |topic: CreatePartitions| {
@@ -334,18 +364,22 @@ impl Controller {
                 topics.into_iter().map(grow).collect()
             }))
         };
-        let responses = self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
+        let responses =
+            self.run(handle).await.flatten().unwrap_or_else(|error| vec![Err(error); count]);
         self.wait_for_brokers(names, responses, validate_only, wait).await
     }
 
     /// Allocates a block of producer ids. Works on all brokers.
-    pub(crate) async fn allocate_producer_ids(self: &Arc<Self>) -> Result<Range<i64>, ControllerError> {
+    pub(crate) async fn allocate_producer_ids(
+        self: &Arc<Self>,
+    ) -> Result<Range<i64>, ControllerError> {
         let registry = self.registry.clone();
         let done = blocking(move || registry.allocate_producer_ids()).await;
         done.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
     }
 
-    /// Changes settings in one transaction. Works on all brokers, and all of them use the new settings when this returns.
+    /// Changes settings in one transaction. Works on all brokers, and all of them use the new
+    /// settings when this returns.
     pub(crate) async fn alter_settings<T: Send + 'static>(
         &self,
         alter: impl FnOnce(&mut DynamicSettings) -> T + Send + 'static,
@@ -371,10 +405,12 @@ impl Controller {
         broker_epoch: i64,
         changes: Vec<IsrChange>,
     ) -> Result<Vec<Result<PartitionRegistration, ErrorCode>>, ControllerError> {
-        self.run(move |engine| engine.handle_alter_partition(broker, broker_epoch, &changes)).await?
+        self.run(move |engine| engine.handle_alter_partition(broker, broker_epoch, &changes))
+            .await?
     }
 
-    /// Moves the leaderships of a broker that is stopping. Returns the partitions that it still leads.
+    /// Moves the leaderships of a broker that is stopping. Returns the partitions that it still
+    /// leads.
     pub(crate) async fn controlled_shutdown(
         self: &Arc<Self>,
         broker: i32,
@@ -384,7 +420,10 @@ impl Controller {
     }
 
     /// Removes a broker that is down from the cluster (UnregisterBroker).
-    pub(crate) async fn unregister_broker(self: &Arc<Self>, broker: i32) -> Result<(), ControllerError> {
+    pub(crate) async fn unregister_broker(
+        self: &Arc<Self>,
+        broker: i32,
+    ) -> Result<(), ControllerError> {
         self.run(move |engine| engine.handle_unregister_broker(broker)).await?
     }
 
@@ -397,7 +436,8 @@ impl Controller {
         self.run(move |engine| engine.handle_elect_leaders(kind, partitions)).await
     }
 
-    /// Moves replicas, or cancels that. With `keeps_factor`, the number of replicas must not change.
+    /// Moves replicas, or cancels that. With `keeps_factor`, the number of replicas must not
+    /// change.
     pub(crate) async fn alter_reassignments(
         self: &Arc<Self>,
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
@@ -446,8 +486,8 @@ impl Controller {
         done.await.unwrap_or_else(|error| Err(failed(&error)))
     }
 
-    /// Re-elects a standalone broker that had to resign because its state could not be saved. Without other brokers, no change of the
-    /// registry would start an election.
+    /// Re-elects a standalone broker that had to resign because its state could not be saved.
+    /// Without other brokers, no change of the registry would start an election.
     fn become_controller_again(&self) {
         if let ControlTransport::Local(broker) = &self.delivery
             && !self.is_active()
@@ -461,7 +501,9 @@ impl Controller {
         mut active: MutexGuard<'_, Option<ActiveController>>,
         handle: impl FnOnce(&mut ControllerEngine) -> T,
     ) -> Result<T, ControllerError> {
-        let Some(ActiveController { engine, .. }) = active.as_mut() else { return Err(not_controller()) };
+        let Some(ActiveController { engine, .. }) = active.as_mut() else {
+            return Err(not_controller());
+        };
         let before = engine.clone();
         self.update_defaults(engine);
         let response = handle(engine);
@@ -477,14 +519,16 @@ impl Controller {
             .broker_value("unclean.leader.election.enable");
         engine.set_unclean_default(dynamic.unwrap_or(self.config.unclean_leader_election));
         let min_insync_replicas = engine.live.keys().chain([&self.config.node_id]).map(|id| {
-            let dynamic = self.registry.configs().for_broker(*id).broker_value("min.insync.replicas");
+            let dynamic =
+                self.registry.configs().for_broker(*id).broker_value("min.insync.replicas");
             dynamic.unwrap_or(self.min_insync_replicas)
         });
         let lowest = min_insync_replicas.min().unwrap_or(self.min_insync_replicas);
         engine.set_default_min_insync_replicas(lowest);
     }
 
-    /// Carries out the engine's pending effects. If the first effect fails, the engine returns to `before`.
+    /// Carries out the engine's pending effects. If the first effect fails, the engine returns to
+    /// `before`.
     fn run_effects(
         &self,
         mut active: MutexGuard<'_, Option<ActiveController>>,
@@ -507,7 +551,8 @@ impl Controller {
                         return Err(failed(&error));
                     }
                     Err(error) => {
-                        // The engine has decisions that are not saved. No broker may see them, so this controller ends.
+                        // The engine has decisions that are not saved. No broker may see them, so
+                        // this controller ends.
                         *active = None;
                         return Err(self.resign(info, &error));
                     }
@@ -548,13 +593,15 @@ impl Controller {
             tracing::debug!(%error, "another controller was elected already");
         }
         match error {
-            ClusterRegistryError::Refused(RegistryError::StaleControllerEpoch { .. }) => not_controller(),
+            ClusterRegistryError::Refused(RegistryError::StaleControllerEpoch { .. }) => {
+                not_controller()
+            }
             error => failed(error),
         }
     }
 
-    /// Waits until all live brokers have the changes of these topics. After `wait`, topics that are not complete get REQUEST_TIMED_OUT; the
-    /// changes themselves continue.
+    /// Waits until all live brokers have the changes of these topics. After `wait`, topics that are
+    /// not complete get REQUEST_TIMED_OUT; the changes themselves continue.
     async fn wait_for_brokers<T>(
         self: &Arc<Self>,
         names: Vec<String>,
@@ -579,24 +626,30 @@ impl Controller {
         };
         if timeout(wait, all).await.is_err() {
             for (name, response) in names.iter().zip(&mut responses) {
-                if response.is_ok() && !self.clone().incomplete_topics(vec![name.clone()]).await.is_empty() {
+                if response.is_ok()
+                    && !self.clone().incomplete_topics(vec![name.clone()]).await.is_empty()
+                {
                     let message = format!(
-                        "Timed out after {wait:?}: not all brokers have the changes of topic {name} yet."
+                        "Timed out after {wait:?}: not all brokers have the changes of topic \
+                         {name} yet."
                     );
-                    *response = Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
+                    *response =
+                        Err(ControllerError { code: ErrorCode::REQUEST_TIMED_OUT, message });
                 }
             }
         }
         responses
     }
 
-    /// Removes topics from the end of the list that all live brokers have. If this broker is no longer the controller, all topics count as
-    /// complete: the next controller sends everything again.
+    /// Removes topics from the end of the list that all live brokers have. If this broker is no
+    /// longer the controller, all topics count as complete: the next controller sends everything
+    /// again.
     async fn incomplete_topics(self: Arc<Self>, mut topics: Vec<String>) -> Vec<String> {
         let read_state = move || {
             let active = self.active.lock();
-            let is_complete =
-                |topic: &String| active.as_ref().is_none_or(|active| active.engine.is_complete(topic));
+            let is_complete = |topic: &String| {
+                active.as_ref().is_none_or(|active| active.engine.is_complete(topic))
+            };
             while topics.pop_if(|topic| is_complete(topic)).is_some() {}
             topics
         };

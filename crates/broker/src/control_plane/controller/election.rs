@@ -3,9 +3,11 @@
 /// The kind of an election, which decides which replicas are eligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ElectionKind {
-    /// The first replica that is alive and in sync. For a leader that is dead, shutting down, or loses its replica.
+    /// The first replica that is alive and in sync. For a leader that is dead, shutting down, or
+    /// loses its replica.
     Clean,
-    /// Like [`Clean`](Self::Clean). If there is no such replica, the first one that is alive, although it may lack acknowledged records.
+    /// Like [`Clean`](Self::Clean). If there is no such replica, the first one that is alive,
+    /// although it may lack acknowledged records.
     Unclean,
     /// Only the first replica.
     Preferred,
@@ -35,9 +37,10 @@ pub(crate) fn elect(
             Some(Election { leader: preferred, isr: isr.to_vec() })
         }
         ElectionKind::Clean | ElectionKind::Unclean => match first(&may_lead) {
-            Some(leader) => {
-                Some(Election { leader, isr: isr.iter().copied().filter(|id| is_eligible(*id)).collect() })
-            }
+            Some(leader) => Some(Election {
+                leader,
+                isr: isr.iter().copied().filter(|id| is_eligible(*id)).collect(),
+            }),
             None if kind == ElectionKind::Unclean => {
                 first(&is_eligible).map(|leader| Election { leader, isr: vec![leader] })
             }
@@ -77,7 +80,8 @@ mod tests {
 
     #[test]
     fn elections_21_preferred_leader_is_the_first_replica() {
-        let preferred = |isr: &[i32], eligible: &[i32]| elected(ElectionKind::Preferred, isr, eligible);
+        let preferred =
+            |isr: &[i32], eligible: &[i32]| elected(ElectionKind::Preferred, isr, eligible);
         assert_eq!(preferred(&[2, 1], &[1, 2]), Some((1, vec![2, 1])));
         assert_eq!(preferred(&[2, 1], &[2, 3]), None);
         assert_eq!(preferred(&[2, 3], &[1, 2, 3]), None);

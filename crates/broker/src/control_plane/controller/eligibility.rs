@@ -1,19 +1,22 @@
 //! Which replica may lead when no in-sync replica can (KIP-966).
 //!
-//! A replica that returns from a crash, or with a missing or changed log, may have lost records. It leaves the ISR and the ELR, also as
-//! their last member. A partition with an empty ISR gets as its leader:
+//! A replica that returns from a crash, or with a missing or changed log, may have lost records. It
+//! leaves the ISR and the ELR, also as their last member. A partition with an empty ISR gets as its
+//! leader:
 //!
 //! 1. an eligible leader replica, or else
 //! 2. the replica with the most complete log, when all replicas have reported their logs.
 //!
-//! Kafka elects the last known leader in the second case, whatever it has lost. Kafka also elects an eligible leader replica while the last
-//! leader is down, which loses that leader's records of acks=1.
+//! Kafka elects the last known leader in the second case, whatever it has lost. Kafka also elects
+//! an eligible leader replica while the last leader is down, which loses that leader's records of
+//! acks=1.
 //!
-//! For example, brokers 1, 2 and 3 have the offsets 0 to 99. Brokers 2 and 3 go down, which leaves broker 1 alone in the ISR. It then loses
-//! power, and returns with only 0 to 79. If it led again because it was the last in-sync replica, the others would truncate their logs to
-//! match, and destroy the last copies of twenty acknowledged records. The controller cannot know which log is the most complete before it
-//! has seen all of them, so the partition stays offline until then, unless an eligible leader replica returns intact or unclean elections
-//! are enabled.
+//! For example, brokers 1, 2 and 3 have the offsets 0 to 99. Brokers 2 and 3 go down, which leaves
+//! broker 1 alone in the ISR. It then loses power, and returns with only 0 to 79. If it led again
+//! because it was the last in-sync replica, the others would truncate their logs to match, and
+//! destroy the last copies of twenty acknowledged records. The controller cannot know which log is
+//! the most complete before it has seen all of them, so the partition stays offline until then,
+//! unless an eligible leader replica returns intact or unclean elections are enabled.
 
 use std::sync::Arc;
 
@@ -26,10 +29,13 @@ use crate::metadata_cache::NO_LEADER;
 use crate::replica_manager::LeaderlessLog;
 
 impl ControllerEngine {
-    /// Whether a broker that joins has all records of a partition that it had when a controller last saw it.
+    /// Whether a broker that joins has all records of a partition that it had when a controller
+    /// last saw it.
     pub(super) fn has_intact_log(&self, broker: i32, partition: (Uuid, i32)) -> bool {
         let known = self.live.get(&broker).zip(self.state.broker_epochs.get(&broker));
-        known.is_some_and(|(live, seen)| *seen >= live.epoch || live.intact_logs.contains(partition, *seen))
+        known.is_some_and(|(live, seen)| {
+            *seen >= live.epoch || live.intact_logs.contains(partition, *seen)
+        })
     }
 
     /// Elects a leader of a partition from the replicas in `isr`, or else as this module describes.
@@ -40,7 +46,8 @@ impl ControllerEngine {
         partition: &PartitionRegistration,
         isr: &[i32],
     ) -> Option<Election> {
-        let (replicas, is_eligible) = (&partition.replicas, |id| self.is_eligible(id, topic, number));
+        let (replicas, is_eligible) =
+            (&partition.replicas, |id| self.is_eligible(id, topic, number));
         if kind == ElectionKind::Preferred {
             return elect(kind, replicas, isr, is_eligible);
         }
@@ -51,11 +58,13 @@ impl ControllerEngine {
             }
             let is_complete = |id: &i32| partition.elr.contains(id) || replicas.len() == 1;
             let leader =
-                replicas.iter().copied().find(|id| is_eligible(*id) && is_complete(id)).or_else(|| {
-                    let logs = self.reported_logs((topic, number), partition);
-                    most_complete(&logs, &partition.last_known_elr)
-                        .filter(|_| is_unclean || logs.len() == replicas.len())
-                })?;
+                replicas.iter().copied().find(|id| is_eligible(*id) && is_complete(id)).or_else(
+                    || {
+                        let logs = self.reported_logs((topic, number), partition);
+                        most_complete(&logs, &partition.last_known_elr)
+                            .filter(|_| is_unclean || logs.len() == replicas.len())
+                    },
+                )?;
             Some(Election { leader, isr: vec![leader] })
         };
         elect(ElectionKind::Clean, replicas, isr, is_eligible)
@@ -71,7 +80,11 @@ impl ControllerEngine {
     ) -> Vec<ReportedLog<'_>> {
         let eligible = partition.replicas.iter().filter(|id| self.is_eligible(**id, topic, number));
         let reported = eligible.filter_map(|id| {
-            let log = self.live.get(id)?.leaderless_logs.get(&(self.state.topics.get(topic)?.id, number))?;
+            let log = self
+                .live
+                .get(id)?
+                .leaderless_logs
+                .get(&(self.state.topics.get(topic)?.id, number))?;
             (log.leader_epoch == partition.leader_epoch).then_some((*id, log))
         });
         reported.collect()
@@ -81,7 +94,8 @@ impl ControllerEngine {
     pub(super) fn elect_by_reported_logs(&mut self) {
         let mut batch = Batch::default();
         for (name, topic) in &Arc::clone(&self.state).topics {
-            for (number, partition) in (0..).zip(&topic.partitions).filter(|(_, state)| state.isr.is_empty())
+            for (number, partition) in
+                (0..).zip(&topic.partitions).filter(|(_, state)| state.isr.is_empty())
             {
                 if let Some(Election { leader, isr }) =
                     self.elect_leader(ElectionKind::Clean, (name, number), partition, &[])
@@ -102,7 +116,8 @@ impl ControllerEngine {
         }
     }
 
-    /// Updates the ELR for a change of a partition (Kafka: `PartitionChangeBuilder.maybePopulateTargetElr`).
+    /// Updates the ELR for a change of a partition (Kafka:
+    /// `PartitionChangeBuilder.maybePopulateTargetElr`).
     pub(super) fn update_elr(
         &self,
         topic: &str,
@@ -110,7 +125,8 @@ impl ControllerEngine {
         next: &mut PartitionRegistration,
     ) {
         let was_complete = |id: &i32| before.isr.contains(id) || before.elr.contains(id);
-        let may_commit = next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
+        let may_commit =
+            next.isr.len() >= effective_min_isr(self.min_insync_replicas(topic), &next.replicas);
         if next.leader != NO_LEADER && (may_commit || !was_complete(&next.leader)) {
             (next.elr, next.last_known_elr) = (Vec::new(), Vec::new());
             return;
@@ -123,7 +139,8 @@ impl ControllerEngine {
     }
 
     fn min_insync_replicas(&self, topic: &str) -> i32 {
-        let own = self.state.topics.get(topic).and_then(|topic| topic.configs.get("min.insync.replicas"));
+        let own =
+            self.state.topics.get(topic).and_then(|topic| topic.configs.get("min.insync.replicas"));
         own.map_or(self.default_min_insync_replicas, |value| value.trim().parse().ok()).unwrap_or(1)
     }
 
@@ -139,7 +156,8 @@ impl ControllerEngine {
         }
     }
 
-    /// Clears the ELRs of partitions whose high watermark can advance after a change of the setting.
+    /// Clears the ELRs of partitions whose high watermark can advance after a change of the
+    /// setting.
     pub(super) fn apply_min_insync_replicas(&mut self, name: &str) {
         let Some(topic) = self.state.topics.get(name).cloned() else { return };
         for (number, partition) in (0..).zip(&topic.partitions) {
@@ -155,9 +173,10 @@ type ReportedLog<'a> = (i32, &'a LeaderlessLog);
 
 /// The replica with the most committed records.
 ///
-/// The replicas in `last_known_elr` once had all committed records, so the longest of their logs is the baseline. Another log can win only
-/// if it contains that baseline, because it may end with records that a later leader has replaced, even in a higher epoch.
-/// `tests/most_complete_log.rs` checks this rule against all small partitions.
+/// The replicas in `last_known_elr` once had all committed records, so the longest of their logs is
+/// the baseline. Another log can win only if it contains that baseline, because it may end with
+/// records that a later leader has replaced, even in a higher epoch. `tests/most_complete_log.rs`
+/// checks this rule against all small partitions.
 pub(super) fn most_complete(logs: &[ReportedLog<'_>], last_known_elr: &[i32]) -> Option<i32> {
     let base = longest(logs, |(id, _)| last_known_elr.contains(id));
     let best = longest(logs, |(_, log)| base.is_none_or(|(_, base)| contains(log, base)))?;
@@ -182,8 +201,8 @@ fn longest<'a>(
         let last_epoch = last_epoch.map(|entry| entry.epoch).or_else(|| epoch_before(log, end));
         (end >= committed, last_epoch, end, log.size, log.start_offset)
     })?;
-    // Prefer such an emptied log to one that ends at the same offset without knowing that it is committed. The latter has no more records,
-    // and its last ones may have been replaced.
+    // Prefer such an emptied log to one that ends at the same offset without knowing that it is
+    // committed. The latter has no more records, and its last ones may have been replaced.
     let is_emptied =
         |(_, log): &ReportedLog<'a>| log.start_offset == committed && log.end_offset == committed;
     let is_doubtful = best.1.end_offset == committed && best.1.high_watermark < committed;
@@ -192,12 +211,13 @@ fn longest<'a>(
 
 /// Whether the reports prove that `log` has the records of `base`, or has deleted them.
 ///
-/// Without proof, the answer is no, and the baseline leads, as it would in Kafka. A wrong yes is far worse: it replaces committed records
-/// even if the baseline has lost nothing.
+/// Without proof, the answer is no, and the baseline leads, as it would in Kafka. A wrong yes is
+/// far worse: it replaces committed records even if the baseline has lost nothing.
 fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
     let (end, last_epoch) = (base.end_offset, epoch_before(base, base.end_offset));
     // A follower that fetched compacted records may have other start offsets for their epochs.
-    let has_committed_more = log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
+    let has_committed_more =
+        log.high_watermark > end && epoch_before(log, log.end_offset) >= last_epoch;
     let has_same_end = match last_epoch {
         Some(_) => epoch_before(log, end) == last_epoch,
         None => continues_emptied(log, base),
@@ -207,14 +227,17 @@ fn contains(log: &LeaderlessLog, base: &LeaderlessLog) -> bool {
 
 /// Whether `log` provably belongs to the same history as a log without records.
 ///
-/// A log that retention has emptied keeps at most one epoch: that of its last record, or that of the next one. Two logs with the same epoch
-/// at an offset are equal up to there. So if a log was emptied at offset 2 in epoch 5, another one continues it if its record 1 or its
-/// record 2 has epoch 5. Epochs that merely fit around it prove nothing: a log with the epochs 4, 4 and 6 may come from a leader of epoch 6
-/// that has never fetched record 1 of epoch 5, and was deposed before it had committed anything.
+/// A log that retention has emptied keeps at most one epoch: that of its last record, or that of
+/// the next one. Two logs with the same epoch at an offset are equal up to there. So if a log was
+/// emptied at offset 2 in epoch 5, another one continues it if its record 1 or its record 2 has
+/// epoch 5. Epochs that merely fit around it prove nothing: a log with the epochs 4, 4 and 6 may
+/// come from a leader of epoch 6 that has never fetched record 1 of epoch 5, and was deposed before
+/// it had committed anything.
 fn continues_emptied(log: &LeaderlessLog, emptied: &LeaderlessLog) -> bool {
     let end = emptied.end_offset;
     let around_end = [epoch_before(log, end), epoch_before(log, end + 1)];
-    let shares_epoch = emptied.epochs.first().is_some_and(|entry| around_end.contains(&Some(entry.epoch)));
+    let shares_epoch =
+        emptied.epochs.first().is_some_and(|entry| around_end.contains(&Some(entry.epoch)));
     shares_epoch || log.high_watermark >= end
 }
 
@@ -239,7 +262,8 @@ mod tests {
 
     #[test]
     fn elections_72_most_complete_log_wins() {
-        let emptied = LeaderlessLog { start_offset: 5, end_offset: 5, high_watermark: 5, ..log("") };
+        let emptied =
+            LeaderlessLog { start_offset: 5, end_offset: 5, high_watermark: 5, ..log("") };
         let emptied_in = |digit| LeaderlessLog {
             epochs: vec![EpochEntry { epoch: i32::from(digit), start_offset: 5 }],
             ..emptied.clone()
@@ -255,10 +279,22 @@ mod tests {
             ("replaced records", log("001"), log("0000"), &[1], 1),
             ("replaced records of a later epoch", log("00"), log("011"), &[1], 1),
             ("emptied by retention", log("001"), emptied.clone(), &[1, 2], 2),
-            ("emptied, and the other log has replaced records", log("00000"), emptied.clone(), &[1, 2], 2),
+            (
+                "emptied, and the other log has replaced records",
+                log("00000"),
+                emptied.clone(),
+                &[1, 2],
+                2,
+            ),
             ("emptied in a later epoch", log("000000"), emptied_in(b'1'), &[1, 2], 2),
             ("emptied in the same epoch", log("000000"), emptied_in(b'0'), &[1, 2], 1),
-            ("emptied, and the other log is of a deposed leader", log("000000"), emptied_in(b'1'), &[2], 2),
+            (
+                "emptied, and the other log is of a deposed leader",
+                log("000000"),
+                emptied_in(b'1'),
+                &[2],
+                2,
+            ),
             (
                 "emptied, and the other log diverges in a later epoch",
                 log("011111"),
@@ -266,12 +302,42 @@ mod tests {
                 &[2],
                 2,
             ),
-            ("emptied, and the other log continues its epoch", log("011111"), emptied_in(b'1'), &[2], 1),
-            ("emptied, and the other log has a next epoch", log("000002"), emptied_in(b'0'), &[2], 1),
-            ("emptied in an epoch that the other log lacks", log("000002"), emptied_in(b'1'), &[2], 2),
-            ("the same, but the other log is committed", committed(5, "000002"), emptied_in(b'1'), &[2], 1),
+            (
+                "emptied, and the other log continues its epoch",
+                log("011111"),
+                emptied_in(b'1'),
+                &[2],
+                1,
+            ),
+            (
+                "emptied, and the other log has a next epoch",
+                log("000002"),
+                emptied_in(b'0'),
+                &[2],
+                1,
+            ),
+            (
+                "emptied in an epoch that the other log lacks",
+                log("000002"),
+                emptied_in(b'1'),
+                &[2],
+                2,
+            ),
+            (
+                "the same, but the other log is committed",
+                committed(5, "000002"),
+                emptied_in(b'1'),
+                &[2],
+                1,
+            ),
             ("emptied in an unknown epoch", log("000000"), emptied.clone(), &[2], 2),
-            ("the same, but the other log is committed", committed(5, "000000"), emptied.clone(), &[2], 1),
+            (
+                "the same, but the other log is committed",
+                committed(5, "000000"),
+                emptied.clone(),
+                &[2],
+                1,
+            ),
             ("gap", with_gap.clone(), log("000"), &[1], 2),
             ("gap, but the other log is far behind", with_gap, log("00"), &[1], 1),
             ("gap where the other log ends", damaged(2, "0000"), log("00"), &[1], 1),
@@ -280,7 +346,11 @@ mod tests {
             ("nothing more committed", log("001"), committed(3, "0001"), &[1], 1),
             ("more committed in an older epoch", log("001"), committed(4, "0000"), &[1], 1),
         ] {
-            assert_eq!(most_complete(&[(1, &first), (2, &second)], last_known_elr), Some(leader), "{case}");
+            assert_eq!(
+                most_complete(&[(1, &first), (2, &second)], last_known_elr),
+                Some(leader),
+                "{case}"
+            );
         }
     }
 }

@@ -34,14 +34,16 @@ pub(crate) struct ControllerConfig {
 pub(crate) struct LeaderRebalance {
     /// `leader.imbalance.check.interval.seconds`.
     pub(crate) check_interval: Duration,
-    /// `leader.imbalance.per.broker.percentage`: allowed percentage of partitions that are not led by their preferred leader.
+    /// `leader.imbalance.per.broker.percentage`: allowed percentage of partitions that are not led
+    /// by their preferred leader.
     pub(crate) imbalance_percentage: u32,
 }
 
 /// The controller (Kafka: `KafkaController`).
 ///
-/// Each decision is in `state`, and [`Effect::Persist`] is emitted, before an effect sends it. It increases the leader epoch of its
-/// partitions, because brokers ignore a LeaderAndIsr without a newer epoch.
+/// Each decision is in `state`, and [`Effect::Persist`] is emitted, before an effect sends it. It
+/// increases the leader epoch of its partitions, because brokers ignore a LeaderAndIsr without a
+/// newer epoch.
 #[derive(Debug, Clone)]
 pub(crate) struct ControllerEngine {
     pub(super) config: ControllerConfig,
@@ -54,7 +56,8 @@ pub(crate) struct ControllerEngine {
     pub(super) effects: VecDeque<Effect>,
     /// Collected changes, while [`batched`](Self::batched) runs.
     pub(super) collected: Option<Batch>,
-    /// Time of the next leader rebalance. `None` before the first call of [`handle_time`](Self::handle_time).
+    /// Time of the next leader rebalance. `None` before the first call of
+    /// [`handle_time`](Self::handle_time).
     pub(super) next_rebalance: Option<Duration>,
     /// The lowest `min.insync.replicas` of the live brokers. `None` before the driver has set it.
     pub(super) default_min_insync_replicas: Option<i32>,
@@ -81,8 +84,9 @@ pub(super) struct InFlightControlRequest {
 }
 
 impl ControllerEngine {
-    /// Creates a newly elected controller. `state` comes from the election and has the new controller epoch. It decides nothing before the
-    /// first call of [`handle_brokers`](Self::handle_brokers).
+    /// Creates a newly elected controller. `state` comes from the election and has the new
+    /// controller epoch. It decides nothing before the first call of
+    /// [`handle_brokers`](Self::handle_brokers).
     pub(crate) fn elected(config: ControllerConfig, state: Arc<ClusterState>) -> Self {
         Self {
             config,
@@ -112,8 +116,8 @@ impl ControllerEngine {
         self.effects.pop_front()
     }
 
-    /// Whether all live brokers have answered all requests about the topic: its leaders have their roles, and all metadata caches contain
-    /// it.
+    /// Whether all live brokers have answered all requests about the topic: its leaders have their
+    /// roles, and all metadata caches contain it.
     pub(crate) fn is_complete(&self, topic: &str) -> bool {
         let about = |request: &InFlightControlRequest| {
             request.topics.binary_search_by(|name| (**name).cmp(topic)).is_ok()
@@ -123,11 +127,13 @@ impl ControllerEngine {
 
     /// Applies the list of live brokers. A broker with a new epoch has restarted.
     ///
-    /// Known brokers get the new list and the changes. New ones get everything, and for a new controller, all brokers are new.
+    /// Known brokers get the new list and the changes. New ones get everything, and for a new
+    /// controller, all brokers are new.
     pub(crate) fn handle_brokers(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) {
         let is_elected_just_now = self.live.is_empty();
-        let stays =
-            |id: &i32, epoch: i64| registered.get(id).is_some_and(|registered| registered.epoch == epoch);
+        let stays = |id: &i32, epoch: i64| {
+            registered.get(id).is_some_and(|registered| registered.epoch == epoch)
+        };
         let before = self.live.len();
         self.live.retain(|id, broker| stays(id, broker.epoch));
         let live = &self.live;
@@ -155,9 +161,13 @@ impl ControllerEngine {
                 };
                 self.live.insert(*id, broker);
             }
-            // A broker that restarted while there was no controller has lost its roles, and needs a new leader epoch.
-            let restarted =
-                if is_elected_just_now { self.restarted_without_controller() } else { BTreeSet::new() };
+            // A broker that restarted while there was no controller has lost its roles, and needs a
+            // new leader epoch.
+            let restarted = if is_elected_just_now {
+                self.restarted_without_controller()
+            } else {
+                BTreeSet::new()
+            };
             self.update_partitions(&restarted, joined);
         }
         if has_reports {
@@ -167,14 +177,18 @@ impl ControllerEngine {
         self.complete_reassignments();
     }
 
-    /// Removes a broker that is down from the registered ones, so that it gets no further replicas (UnregisterBroker). It keeps those
-    /// that it has. If it returns nevertheless, it counts as a broker that may have lost records.
+    /// Removes a broker that is down from the registered ones, so that it gets no further replicas
+    /// (UnregisterBroker). It keeps those that it has. If it returns nevertheless, it counts as a
+    /// broker that may have lost records.
     ///
     /// # Errors
     /// INVALID_REQUEST for a live broker, and BROKER_ID_NOT_REGISTERED.
     pub(crate) fn handle_unregister_broker(&mut self, broker: i32) -> Result<(), ControllerError> {
         if self.is_alive(broker) {
-            return refuse(ErrorCode::INVALID_REQUEST, format!("Broker {broker} is alive: stop it first."));
+            return refuse(
+                ErrorCode::INVALID_REQUEST,
+                format!("Broker {broker} is alive: stop it first."),
+            );
         }
         if !self.state.is_registered(broker) {
             return refuse(
@@ -188,8 +202,9 @@ impl ControllerEngine {
         Ok(())
     }
 
-    /// Records newly failed log directories. Returns whether there are any. The replicas on such a broker are offline until it registers
-    /// again (Kafka: `KafkaController.processLogDirEventNotification`).
+    /// Records newly failed log directories. Returns whether there are any. The replicas on such a
+    /// broker are offline until it registers again (Kafka:
+    /// `KafkaController.processLogDirEventNotification`).
     fn record_failed_log_dirs(&mut self, registered: &BTreeMap<i32, RegisteredBroker>) -> bool {
         let mut any = false;
         for (id, broker) in self.live.iter_mut() {
@@ -212,13 +227,15 @@ impl ControllerEngine {
         any
     }
 
-    /// Handles the response of a broker to a request. `failed` has the partitions whose log it cannot use.
+    /// Handles the response of a broker to a request. `failed` has the partitions whose log it
+    /// cannot use.
     pub(crate) fn handle_response(&mut self, id: RequestId, failed: &[(Arc<str>, i32)]) {
         let Some(request) = self.in_flight.remove(&id) else { return };
         if let Some(broker) = self.live.get_mut(&request.broker) {
             let mut has_changed = false;
             for (topic, partition) in failed {
-                has_changed |= broker.offline.entry(topic.to_string()).or_default().insert(*partition);
+                has_changed |=
+                    broker.offline.entry(topic.to_string()).or_default().insert(*partition);
             }
             // If the whole log directory has failed, failed partitions are not new information.
             if has_changed && !broker.log_dir_failed {
@@ -228,8 +245,9 @@ impl ControllerEngine {
         self.complete_deletions();
     }
 
-    /// Checks all partitions: removes dead brokers, `restarted` ones and replicas that may have lost records from the ISRs, and elects
-    /// missing leaders. Sends the changes to all brokers, and everything to the brokers in `joined`.
+    /// Checks all partitions: removes dead brokers, `restarted` ones and replicas that may have
+    /// lost records from the ISRs, and elects missing leaders. Sends the changes to all brokers,
+    /// and everything to the brokers in `joined`.
     fn update_partitions(&mut self, restarted: &BTreeSet<i32>, joined: BTreeSet<i32>) {
         let mut changes = Vec::new();
         for (name, topic) in &self.state.topics {
@@ -239,13 +257,16 @@ impl ControllerEngine {
                     joined.contains(&id) && !self.has_intact_log(id, (topic.id, number))
                 });
                 let current = demoted.as_ref().unwrap_or(partition);
-                let next =
-                    self.next_partition_state((name, number), current, unclean, restarted).or_else(|| {
+                let next = self
+                    .next_partition_state((name, number), current, unclean, restarted)
+                    .or_else(|| {
                         (current.isr != partition.isr)
                             .then(|| current.with_leader(current.leader, current.isr.clone()))
                     });
                 let has_new_epoch = next.is_some();
-                changes.extend(next.or(demoted).map(|next| (name.clone(), number, next, has_new_epoch)));
+                changes.extend(
+                    next.or(demoted).map(|next| (name.clone(), number, next, has_new_epoch)),
+                );
             }
         }
         let mut batch = Batch { joined, brokers_changed: true, ..Batch::default() };
@@ -257,7 +278,9 @@ impl ControllerEngine {
         let mut absent = BTreeSet::new();
         for (name, number, next, has_new_epoch) in changes {
             if next.isr.is_empty() && has_new_epoch {
-                absent.extend(next.replicas.iter().copied().filter(|id| !self.is_online(*id, &name, number)));
+                absent.extend(
+                    next.replicas.iter().copied().filter(|id| !self.is_online(*id, &name, number)),
+                );
             }
             self.set_partition(&name, number, next);
             if has_new_epoch {
@@ -265,7 +288,9 @@ impl ControllerEngine {
             }
         }
         if !absent.is_empty() {
-            tracing::warn!(brokers = ?absent, "the last in-sync replicas of partitions may have lost records: the partitions have no leader until these brokers return. If they never will, set unclean.leader.election.enable");
+            tracing::warn!(brokers = ?absent, "the last in-sync replicas of partitions may have lost records: the partitions \
+                have no leader until these brokers return. If they never will, set \
+                unclean.leader.election.enable");
         }
         self.commit(&batch);
     }
@@ -280,27 +305,35 @@ impl ControllerEngine {
     ) -> Option<PartitionRegistration> {
         let online: Vec<i32> =
             partition.isr.iter().copied().filter(|id| self.is_online(*id, topic, number)).collect();
-        let trusted: Vec<i32> = online.iter().copied().filter(|id| !restarted.contains(id)).collect();
+        let trusted: Vec<i32> =
+            online.iter().copied().filter(|id| !restarted.contains(id)).collect();
         // If only restarted replicas are left, keep them: all of them were in sync.
         let isr = if trusted.is_empty() { online } else { trusted };
         let leads_on = isr.contains(&partition.leader) && !restarted.contains(&partition.leader);
         if leads_on {
-            return (isr.len() < partition.isr.len()).then(|| partition.with_leader(partition.leader, isr));
+            return (isr.len() < partition.isr.len())
+                .then(|| partition.with_leader(partition.leader, isr));
         }
         let kind = if unclean { ElectionKind::Unclean } else { ElectionKind::Clean };
-        // If the last leader may have lost records, no dead member of the ISR is better than the others, so all of them become eligible
-        // leader replicas.
-        if isr.is_empty() && partition.leader != NO_LEADER && !partition.isr.contains(&partition.leader) {
+        // If the last leader may have lost records, no dead member of the ISR is better than the
+        // others, so all of them become eligible leader replicas.
+        if isr.is_empty()
+            && partition.leader != NO_LEADER
+            && !partition.isr.contains(&partition.leader)
+        {
             let emptied = partition.with_leader(NO_LEADER, isr);
             let election = self.elect_leader(kind, (topic, number), &emptied, &[]);
             return Some(
-                election.map_or(emptied, |election| partition.with_leader(election.leader, election.isr)),
+                election.map_or(emptied, |election| {
+                    partition.with_leader(election.leader, election.isr)
+                }),
             );
         }
         match self.elect_leader(kind, (topic, number), partition, &isr) {
             Some(election) => Some(partition.with_leader(election.leader, election.isr)),
             None => {
-                let isr = if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
+                let isr =
+                    if isr.is_empty() { Vec::from_iter(last_in_sync(partition)) } else { isr };
                 let has_changed = partition.leader != NO_LEADER || isr != partition.isr;
                 has_changed.then(|| partition.with_leader(NO_LEADER, isr))
             }
@@ -316,7 +349,9 @@ impl ControllerEngine {
 
     pub(super) fn allows_unclean_election(&self, topic: &TopicState) -> bool {
         let own = topic.configs.get("unclean.leader.election.enable");
-        own.map_or(self.config.unclean_leader_election, |value| value.trim().eq_ignore_ascii_case("true"))
+        own.map_or(self.config.unclean_leader_election, |value| {
+            value.trim().eq_ignore_ascii_case("true")
+        })
     }
 
     pub(super) fn is_alive(&self, broker: i32) -> bool {
@@ -331,7 +366,8 @@ impl ControllerEngine {
         })
     }
 
-    /// Whether the broker can get new partitions: its log directory works, and it is not shutting down.
+    /// Whether the broker can get new partitions: its log directory works, and it is not shutting
+    /// down.
     pub(super) fn is_usable(&self, broker: i32) -> bool {
         self.live.get(&broker).is_some_and(|broker| !broker.log_dir_failed && !broker.shutting_down)
     }
@@ -341,7 +377,12 @@ impl ControllerEngine {
         self.is_online(broker, topic, partition) && !self.live[&broker].shutting_down
     }
 
-    pub(super) fn set_partition(&mut self, topic: &str, number: i32, mut next: PartitionRegistration) {
+    pub(super) fn set_partition(
+        &mut self,
+        topic: &str,
+        number: i32,
+        mut next: PartitionRegistration,
+    ) {
         if let Some(before) = self.state.partition(topic, number) {
             self.update_elr(topic, before, &mut next);
         }
@@ -369,13 +410,19 @@ impl ControllerEngine {
     }
 }
 
-/// Returns the partition after some of its replicas may have lost records. `None` if none of them is in the ISR or the ELR.
+/// Returns the partition after some of its replicas may have lost records. `None` if none of them
+/// is in the ISR or the ELR.
 fn demote(
     partition: &PartitionRegistration,
     may_have_lost: impl Fn(i32) -> bool,
 ) -> Option<PartitionRegistration> {
-    let lost: Vec<i32> =
-        partition.isr.iter().chain(&partition.elr).copied().filter(|id| may_have_lost(*id)).collect();
+    let lost: Vec<i32> = partition
+        .isr
+        .iter()
+        .chain(&partition.elr)
+        .copied()
+        .filter(|id| may_have_lost(*id))
+        .collect();
     if lost.is_empty() {
         return None;
     }
@@ -386,7 +433,8 @@ fn demote(
     Some(next)
 }
 
-/// The replica that stays in the ISR when all in-sync replicas are dead. The partition waits for its return.
+/// The replica that stays in the ISR when all in-sync replicas are dead. The partition waits for
+/// its return.
 fn last_in_sync(partition: &PartitionRegistration) -> Option<i32> {
     let leader = Some(partition.leader).filter(|leader| partition.isr.contains(leader));
     leader.or(partition.isr.first().copied())
@@ -430,7 +478,12 @@ impl Batch {
     }
 
     pub(super) fn stop(&mut self, broker: i32, topic: &str, partition: StopReplicaPartition) {
-        self.stopped.entry(broker).or_default().entry(topic.to_owned()).or_default().push(partition);
+        self.stopped
+            .entry(broker)
+            .or_default()
+            .entry(topic.to_owned())
+            .or_default()
+            .push(partition);
     }
 
     /// Adds the changes of a later event.

@@ -11,12 +11,13 @@ pub(crate) struct ControlStamp {
     pub(crate) controller_epoch: i32,
     /// The broker epoch of the recipient; −1 for any.
     pub(crate) broker_epoch: i64,
-    /// Increases with each request of a controller. −1 for Kafka's controller, which does not send it.
+    /// Increases with each request of a controller. −1 for Kafka's controller, which does not send
+    /// it.
     pub(crate) sequence: i64,
 }
 
-/// Rejects requests of a replaced controller, and requests for an earlier epoch of the broker (KIP-380). The registry stores both epochs,
-/// and returns them when a broker registers.
+/// Rejects requests of a replaced controller, and requests for an earlier epoch of the broker
+/// (KIP-380). The registry stores both epochs, and returns them when a broker registers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ControlFence {
     controller_epoch: i32,
@@ -41,18 +42,21 @@ impl ControlFence {
         self.record_controller_epoch(registration.controller_epoch);
     }
 
-    /// Checks a request, and records its epoch and sequence number. Returns whether the broker must check for stray replicas: after the
-    /// first request of a new controller, because the previous one may have died before it sent all changes; and after its own
-    /// registration, because the controller did not send earlier decisions.
+    /// Checks a request, and records its epoch and sequence number. Returns whether the broker must
+    /// check for stray replicas: after the first request of a new controller, because the previous
+    /// one may have died before it sent all changes; and after its own registration, because the
+    /// controller did not send earlier decisions.
     ///
-    /// Accepts a newer broker epoch than the broker's own, because the controller may learn of a registration before the broker does.
+    /// Accepts a newer broker epoch than the broker's own, because the controller may learn of a
+    /// registration before the broker does.
     ///
-    /// If a response is missing, the controller repeats the request on a new connection. The first copy may still arrive, after later
-    /// requests. Such a late copy is rejected, but the latest request may be repeated.
+    /// If a response is missing, the controller repeats the request on a new connection. The first
+    /// copy may still arrive, after later requests. Such a late copy is rejected, but the latest
+    /// request may be repeated.
     ///
     /// # Errors
-    /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of the same controller was already
-    /// accepted. Nothing changes then.
+    /// STALE_BROKER_EPOCH, STALE_CONTROLLER_EPOCH, or INVALID_UPDATE_VERSION if a later request of
+    /// the same controller was already accepted. Nothing changes then.
     pub(crate) fn admit(&mut self, stamp: ControlStamp) -> Result<bool, ErrorCode> {
         let ControlStamp { controller_epoch, broker_epoch, sequence } = stamp;
         if broker_epoch != -1 && broker_epoch < self.broker_epoch {
@@ -102,7 +106,11 @@ mod tests {
             "the current epoch is known from the registry"
         );
         assert_eq!(fence, before);
-        assert_eq!(fence.admit(stamp(5, 10)), Ok(true), "the first request since the broker registered");
+        assert_eq!(
+            fence.admit(stamp(5, 10)),
+            Ok(true),
+            "the first request since the broker registered"
+        );
         assert_eq!(fence.admit(stamp(5, 10)), Ok(false));
         assert_eq!(fence.admit(stamp(7, 10)), Ok(true));
         assert_eq!(fence.admit(stamp(7, 10)), Ok(false));
@@ -128,7 +136,11 @@ mod tests {
             "a rejected request does not change the controller epoch"
         );
         assert_eq!(fence.admit(stamp(5, -1)), Ok(false));
-        assert_eq!(fence.admit(stamp(5, 11)), Ok(false), "the controller may know a registration first");
+        assert_eq!(
+            fence.admit(stamp(5, 11)),
+            Ok(false),
+            "the controller may know a registration first"
+        );
         fence.update_epochs(Registration { broker_epoch: 12, controller_epoch: 5 });
         assert_eq!(fence.admit(stamp(5, 11)), Err(ErrorCode::STALE_BROKER_EPOCH));
     }
@@ -136,7 +148,11 @@ mod tests {
     #[test]
     fn fencing_08_request_after_a_later_one_is_rejected() {
         let mut fence = fence();
-        let of = |controller_epoch, sequence| ControlStamp { controller_epoch, broker_epoch: 10, sequence };
+        let of = |controller_epoch, sequence| ControlStamp {
+            controller_epoch,
+            broker_epoch: 10,
+            sequence,
+        };
         assert_eq!(fence.admit(of(5, 3)), Ok(true));
         assert_eq!(fence.admit(of(5, 4)), Ok(false));
         let before = fence;
@@ -149,11 +165,19 @@ mod tests {
             Err(ErrorCode::INVALID_UPDATE_VERSION),
             "that request does not change the sequence number"
         );
-        assert_eq!(fence.admit(of(6, 1)), Ok(true), "the sequence starts again with a new controller");
+        assert_eq!(
+            fence.admit(of(6, 1)),
+            Ok(true),
+            "the sequence starts again with a new controller"
+        );
         assert_eq!(fence.admit(of(5, 9)), Err(ErrorCode::STALE_CONTROLLER_EPOCH));
         fence.update_epochs(Registration { broker_epoch: 11, controller_epoch: 6 });
         let again = ControlStamp { controller_epoch: 6, broker_epoch: 11, sequence: 0 };
-        assert_eq!(fence.admit(again), Err(ErrorCode::INVALID_UPDATE_VERSION), "the controller is the same");
+        assert_eq!(
+            fence.admit(again),
+            Err(ErrorCode::INVALID_UPDATE_VERSION),
+            "the controller is the same"
+        );
         fence.update_epochs(Registration { broker_epoch: 12, controller_epoch: 7 });
         let newer = ControlStamp { controller_epoch: 7, broker_epoch: 12, sequence: 0 };
         assert_eq!(fence.admit(newer), Ok(true), "the registry has reported a new controller");

@@ -1,5 +1,5 @@
-//! Changes of leaders and in-sync replicas: AlterPartition, controlled shutdown, ElectLeaders, and the automatic leader rebalance (Kafka:
-//! `KafkaController.checkAndTriggerAutoLeaderRebalance`).
+//! Changes of leaders and in-sync replicas: AlterPartition, controlled shutdown, ElectLeaders, and
+//! the automatic leader rebalance (Kafka: `KafkaController.checkAndTriggerAutoLeaderRebalance`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,9 @@ use crate::metadata_cache::NO_LEADER;
 use crate::replica_manager::StopReplicaPartition;
 
 impl ControllerEngine {
-    /// Changes the ISR of partitions for their leader (AlterPartition, KIP-497; Kafka: `KafkaController.processAlterPartition`). Each
-    /// change has its own result: the current state or an error.
+    /// Changes the ISR of partitions for their leader (AlterPartition, KIP-497; Kafka:
+    /// `KafkaController.processAlterPartition`). Each change has its own result: the current state
+    /// or an error.
     ///
     /// # Errors
     /// STALE_BROKER_EPOCH if the request is from an old epoch of the broker.
@@ -42,9 +43,12 @@ impl ControllerEngine {
         change: &IsrChange,
         batch: &mut Batch,
     ) -> Result<PartitionRegistration, ErrorCode> {
-        let (name, topic) = self.state.topic_by_id(change.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
-        let partition = topic.partition(change.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-        if change.leader_epoch > partition.leader_epoch || change.partition_epoch > partition.partition_epoch
+        let (name, topic) =
+            self.state.topic_by_id(change.topic_id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
+        let partition =
+            topic.partition(change.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+        if change.leader_epoch > partition.leader_epoch
+            || change.partition_epoch > partition.partition_epoch
         {
             // The leader knows a newer state than this controller, so there is a newer controller.
             return Err(ErrorCode::NOT_CONTROLLER);
@@ -64,10 +68,17 @@ impl ControllerEngine {
             return Err(ErrorCode::INVALID_UPDATE_VERSION);
         }
         let is_set = (1..isr.len()).all(|at| !isr[at..].contains(&isr[at - 1]));
-        if !is_set || !isr.contains(&broker) || !isr.iter().all(|id| partition.replicas.contains(id)) {
+        if !is_set
+            || !isr.contains(&broker)
+            || !isr.iter().all(|id| partition.replicas.contains(id))
+        {
             return Err(ErrorCode::INVALID_REQUEST);
         }
-        if !change.isr.iter().all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, name, change.partition)) {
+        if !change
+            .isr
+            .iter()
+            .all(|(id, epoch)| self.may_be_in_sync(*id, *epoch, name, change.partition))
+        {
             return Err(ErrorCode::INELIGIBLE_REPLICA);
         }
         let name = name.clone();
@@ -78,16 +89,17 @@ impl ControllerEngine {
         Ok(next)
     }
 
-    /// Whether a replica can join the ISR: its broker is alive, not shutting down, and has the epoch that the leader knows (KIP-841,
-    /// KIP-903).
+    /// Whether a replica can join the ISR: its broker is alive, not shutting down, and has the
+    /// epoch that the leader knows (KIP-841, KIP-903).
     fn may_be_in_sync(&self, broker: i32, epoch: i64, topic: &str, partition: i32) -> bool {
         self.is_eligible(broker, topic, partition) && (epoch == -1 || self.live[&broker].epoch == epoch)
             // A leader stays in its own ISR, even if it is shutting down.
             || self.state.partition(topic, partition).is_some_and(|state| state.leader == broker)
     }
 
-    /// Prepares the shutdown of a broker: moves its leaderships, and removes it from ISRs that have other members. Returns the partitions
-    /// with several replicas that it still leads, because no other replica can.
+    /// Prepares the shutdown of a broker: moves its leaderships, and removes it from ISRs that have
+    /// other members. Returns the partitions with several replicas that it still leads, because no
+    /// other replica can.
     ///
     /// # Errors
     /// STALE_BROKER_EPOCH if the request is from an old epoch of the broker.
@@ -103,8 +115,10 @@ impl ControllerEngine {
         let mut changes = Vec::new();
         let mut remaining = Vec::new();
         for (name, topic) in &self.state.topics {
-            let replicated = (0i32..).zip(&topic.partitions).filter(|(_, state)| state.replicas.len() > 1);
-            for (number, state) in replicated.filter(|(_, state)| state.replicas.contains(&broker)) {
+            let replicated =
+                (0i32..).zip(&topic.partitions).filter(|(_, state)| state.replicas.len() > 1);
+            for (number, state) in replicated.filter(|(_, state)| state.replicas.contains(&broker))
+            {
                 match self.remove_from_isr(broker, (name, number), state) {
                     Some(next) => changes.push((name.clone(), number, next)),
                     None if state.leader == broker => remaining.push((name.clone(), number)),
@@ -126,7 +140,8 @@ impl ControllerEngine {
         Ok(remaining)
     }
 
-    /// The partition without `broker` in the ISR. `None` if the ISR would be empty, or does not contain the broker.
+    /// The partition without `broker` in the ISR. `None` if the ISR would be empty, or does not
+    /// contain the broker.
     fn remove_from_isr(
         &self,
         broker: i32,
@@ -135,7 +150,8 @@ impl ControllerEngine {
     ) -> Option<PartitionRegistration> {
         if partition.leader == broker {
             let eligible = |id| self.is_eligible(id, topic, number);
-            let election = elect(ElectionKind::Clean, &partition.replicas, &partition.isr, eligible)?;
+            let election =
+                elect(ElectionKind::Clean, &partition.replicas, &partition.isr, eligible)?;
             return Some(partition.with_leader(election.leader, election.isr));
         }
         let isr: Vec<i32> = partition.isr.iter().copied().filter(|id| *id != broker).collect();
@@ -143,8 +159,9 @@ impl ControllerEngine {
         leaves.then(|| partition.with_leader(partition.leader, isr))
     }
 
-    /// Elects leaders (ElectLeaders, KIP-460). `kind` is [`ElectionKind::Preferred`] or [`ElectionKind::Unclean`]. Without `partitions`,
-    /// considers all partitions that need an election.
+    /// Elects leaders (ElectLeaders, KIP-460). `kind` is [`ElectionKind::Preferred`] or
+    /// [`ElectionKind::Unclean`]. Without `partitions`, considers all partitions that need an
+    /// election.
     pub(crate) fn handle_elect_leaders(
         &mut self,
         kind: ElectionKind,
@@ -153,8 +170,8 @@ impl ControllerEngine {
         let all_that_need_it = partitions.is_none();
         let partitions = partitions.unwrap_or_else(|| {
             let topics = self.state.topics.iter();
-            let numbered =
-                topics.flat_map(|(name, topic)| (0i32..).zip(&topic.partitions).map(move |p| (name, p)));
+            let numbered = topics
+                .flat_map(|(name, topic)| (0i32..).zip(&topic.partitions).map(move |p| (name, p)));
             numbered.map(|(name, (number, _))| (name.clone(), number)).collect()
         });
         let mut batch = Batch::default();
@@ -191,7 +208,10 @@ impl ControllerEngine {
             ElectionKind::Clean | ElectionKind::Unclean => partition.leader != NO_LEADER,
         };
         if not_needed {
-            return refuse(ErrorCode::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.");
+            return refuse(
+                ErrorCode::ELECTION_NOT_NEEDED,
+                "Leader election not needed for topic partition.",
+            );
         }
         match self.elect_leader(kind, (topic, number), partition, &partition.isr) {
             Some(election) => Ok(partition.with_leader(election.leader, election.isr)),
@@ -206,11 +226,13 @@ impl ControllerEngine {
         }
     }
 
-    /// Sets the default of `unclean.leader.election.enable`, and elects the leaders that this allows.
+    /// Sets the default of `unclean.leader.election.enable`, and elects the leaders that this
+    /// allows.
     pub(super) fn set_unclean_default(&mut self, is_enabled: bool) {
         let was_enabled = std::mem::replace(&mut self.config.unclean_leader_election, is_enabled);
         if is_enabled && !was_enabled {
-            let unclean = self.state.topics.iter().filter(|(_, topic)| self.allows_unclean_election(topic));
+            let unclean =
+                self.state.topics.iter().filter(|(_, topic)| self.allows_unclean_election(topic));
             let names: Vec<_> = unclean.map(|(name, _)| name.clone()).collect();
             self.batched(|engine| names.iter().for_each(|name| engine.elect_missing_leaders(name)));
         }
@@ -224,7 +246,11 @@ impl ControllerEngine {
         let _responses = self.handle_elect_leaders(ElectionKind::Unclean, Some(named));
     }
 
-    pub(super) fn check_broker_epoch(&self, broker: i32, epoch: i64) -> Result<(), ControllerError> {
+    pub(super) fn check_broker_epoch(
+        &self,
+        broker: i32,
+        epoch: i64,
+    ) -> Result<(), ControllerError> {
         match self.live.get(&broker) {
             Some(live) if epoch == -1 || live.epoch == epoch => Ok(()),
             Some(live) => refuse(
@@ -240,15 +266,18 @@ impl ControllerEngine {
 const FIRST_CHECK_DELAY: Duration = Duration::from_secs(5);
 
 impl ControllerEngine {
-    /// The time of the next rebalance. `None` before the first call of [`handle_time`](Self::handle_time), or if it is disabled.
+    /// The time of the next rebalance. `None` before the first call of
+    /// [`handle_time`](Self::handle_time), or if it is disabled.
     pub(crate) fn next_timeout(&self) -> Option<Duration> {
         self.next_rebalance
     }
 
-    /// Runs a rebalance that is due. `now` is the time since any fixed moment. The first call only schedules the first check.
+    /// Runs a rebalance that is due. `now` is the time since any fixed moment. The first call only
+    /// schedules the first check.
     pub(crate) fn handle_time(&mut self, now: Duration) {
         let Some(rebalance) = self.config.leader_rebalance else { return };
-        // Check soon after an election. The previous controller has probably died, and its partitions have then left their preferred leader.
+        // Check soon after an election. The previous controller has probably died, and its
+        // partitions have then left their preferred leader.
         let first = FIRST_CHECK_DELAY.min(rebalance.check_interval);
         let due = *self.next_rebalance.get_or_insert(now.saturating_add(first));
         if now < due {
@@ -257,18 +286,20 @@ impl ControllerEngine {
         self.next_rebalance = Some(now.saturating_add(rebalance.check_interval));
         let unbalanced = self.unbalanced(rebalance.imbalance_percentage);
         if !unbalanced.is_empty() {
-            // Ignore errors: preferred replicas that are dead or not in sync are checked again next time.
+            // Ignore errors: preferred replicas that are dead or not in sync are checked again next
+            // time.
             let _responses = self.handle_elect_leaders(ElectionKind::Preferred, Some(unbalanced));
         }
     }
 
-    /// Returns the partitions to move back to their preferred leader. A live broker's partitions are included if others lead more than
-    /// `percentage` of those that prefer it.
+    /// Returns the partitions to move back to their preferred leader. A live broker's partitions
+    /// are included if others lead more than `percentage` of those that prefer it.
     fn unbalanced(&self, percentage: u32) -> Vec<(String, i32)> {
         let mut preferred: BTreeMap<i32, (usize, Vec<(String, i32)>)> = BTreeMap::new();
         for (name, topic) in &self.state.topics {
             for (number, partition) in (0i32..).zip(&topic.partitions) {
-                let Some(first) = partition.replicas.first().filter(|id| self.is_alive(**id)) else {
+                let Some(first) = partition.replicas.first().filter(|id| self.is_alive(**id))
+                else {
                     continue;
                 };
                 let (count, led_by_others) = preferred.entry(*first).or_default();
@@ -281,6 +312,10 @@ impl ControllerEngine {
         let too_many = |(count, led_by_others): &(usize, Vec<_>)| {
             led_by_others.len() * 100 > count * percentage as usize
         };
-        preferred.into_values().filter(too_many).flat_map(|(_, led_by_others)| led_by_others).collect()
+        preferred
+            .into_values()
+            .filter(too_many)
+            .flat_map(|(_, led_by_others)| led_by_others)
+            .collect()
     }
 }

@@ -1,7 +1,8 @@
 //! Reassignments: move replicas to other brokers (KIP-455).
 //!
-//! First, the new replicas are added and start to fetch. When they are in sync, a target replica becomes the leader, and the old
-//! replicas are deleted. Both steps are saved, so a new controller can continue.
+//! First, the new replicas are added and start to fetch. When they are in sync, a target replica
+//! becomes the leader, and the old replicas are deleted. Both steps are saved, so a new controller
+//! can continue.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +15,13 @@ use crate::cluster_state::PartitionRegistration;
 use crate::replica_manager::StopReplicaPartition;
 
 impl ControllerEngine {
-    /// Starts to move each partition to its target replicas, with one request to each broker (AlterPartitionReassignments). `None` cancels
-    /// a reassignment. With `keeps_factor`, the number of replicas must not change (KIP-860).
+    /// Starts to move each partition to its target replicas, with one request to each broker
+    /// (AlterPartitionReassignments). `None` cancels a reassignment. With `keeps_factor`, the
+    /// number of replicas must not change (KIP-860).
     ///
     /// # Errors
-    /// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION.
+    /// INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, NO_REASSIGNMENT_IN_PROGRESS,
+    /// UNKNOWN_TOPIC_OR_PARTITION.
     pub(super) fn handle_alter_reassignments(
         &mut self,
         wanted: Vec<(String, i32, Option<Vec<i32>>)>,
@@ -69,7 +72,10 @@ impl ControllerEngine {
             Some(target) => self.validate_target(target)?,
             None if partition.is_reassigning() => partition.original_replicas(),
             None => {
-                return refuse(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, "No reassignment is in progress.");
+                return refuse(
+                    ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
+                    "No reassignment is in progress.",
+                );
             }
         };
         let original = partition.original_replicas();
@@ -77,7 +83,8 @@ impl ControllerEngine {
             return refuse(
                 ErrorCode::INVALID_REPLICATION_FACTOR,
                 format!(
-                    "The replication factor would change from {} to {}, which the request does not allow.",
+                    "The replication factor would change from {} to {}, which the request does \
+                     not allow.",
                     original.len(),
                     target.len()
                 ),
@@ -85,17 +92,23 @@ impl ControllerEngine {
         }
         let added = target.iter().copied().filter(|id| !original.contains(id));
         let removed = original.iter().copied().filter(|id| !target.contains(id));
-        let (adding_replicas, removing_replicas): (Vec<i32>, Vec<i32>) = (added.collect(), removed.collect());
+        let (adding_replicas, removing_replicas): (Vec<i32>, Vec<i32>) =
+            (added.collect(), removed.collect());
         let mut replicas = target.clone();
         replicas.extend(&removing_replicas);
         let dropped: Vec<i32> =
             partition.replicas.iter().copied().filter(|id| !replicas.contains(id)).collect();
-        let next =
-            PartitionRegistration { replicas, adding_replicas, removing_replicas, ..partition.clone() };
+        let next = PartitionRegistration {
+            replicas,
+            adding_replicas,
+            removing_replicas,
+            ..partition.clone()
+        };
         let Some(next) = self.limited_to_replicas(topic, number, &next) else {
             return refuse(
                 ErrorCode::INVALID_REPLICA_ASSIGNMENT,
-                "None of the remaining replicas is alive and in sync, so the partition would have no leader.",
+                "None of the remaining replicas is alive and in sync, so the partition would have \
+                 no leader.",
             );
         };
         self.replace_replicas(topic, number, next, &dropped);
@@ -103,9 +116,12 @@ impl ControllerEngine {
     }
 
     /// The partitions with a reassignment in progress (ListPartitionReassignments).
-    pub(crate) fn reassignments(&self) -> impl Iterator<Item = (&str, i32, &PartitionRegistration)> {
+    pub(crate) fn reassignments(
+        &self,
+    ) -> impl Iterator<Item = (&str, i32, &PartitionRegistration)> {
         self.state.topics.iter().flat_map(|(name, topic)| {
-            let moving = (0i32..).zip(&topic.partitions).filter(|(_, partition)| partition.is_reassigning());
+            let moving =
+                (0i32..).zip(&topic.partitions).filter(|(_, partition)| partition.is_reassigning());
             moving.map(move |(number, partition)| (name.as_str(), number, partition))
         })
     }
@@ -128,15 +144,17 @@ impl ControllerEngine {
             .collect();
         self.batched(|engine| {
             for (name, number, next) in done {
-                let before =
-                    engine.state.partition(&name, number).map(|state| state.removing_replicas.clone());
+                let before = engine
+                    .state
+                    .partition(&name, number)
+                    .map(|state| state.removing_replicas.clone());
                 engine.replace_replicas(&name, number, next, &before.unwrap_or_default());
             }
         });
     }
 
-    /// The partition in its next epoch, with leader and ISR limited to its replicas. `None` if no replica can lead, unless there was no
-    /// leader before.
+    /// The partition in its next epoch, with leader and ISR limited to its replicas. `None` if no
+    /// replica can lead, unless there was no leader before.
     fn limited_to_replicas(
         &self,
         topic: &str,
@@ -159,9 +177,19 @@ impl ControllerEngine {
         }
     }
 
-    fn replace_replicas(&mut self, topic: &str, number: i32, next: PartitionRegistration, dropped: &[i32]) {
+    fn replace_replicas(
+        &mut self,
+        topic: &str,
+        number: i32,
+        next: PartitionRegistration,
+        dropped: &[i32],
+    ) {
         let mut batch = Batch::default();
-        let stop = StopReplicaPartition { partition: number, leader_epoch: next.leader_epoch, delete: true };
+        let stop = StopReplicaPartition {
+            partition: number,
+            leader_epoch: next.leader_epoch,
+            delete: true,
+        };
         for broker in dropped {
             batch.stop(*broker, topic, stop);
         }
@@ -183,10 +211,12 @@ impl ControllerEngine {
     }
 }
 
-/// Whether the old replicas of a reassignment can be removed (Kafka: `PartitionReassignmentReplicas.maybeCompleteReassignment`).
+/// Whether the old replicas of a reassignment can be removed (Kafka:
+/// `PartitionReassignmentReplicas.maybeCompleteReassignment`).
 ///
-/// The new replicas must be in sync. One that stays may be down, unless the replication factor decreases: if the replicas change from 1, 2
-/// and 3 to 1 and 3 while broker 3 is down, removing broker 2 would leave a single copy.
+/// The new replicas must be in sync. One that stays may be down, unless the replication factor
+/// decreases: if the replicas change from 1, 2 and 3 to 1 and 3 while broker 3 is down, removing
+/// broker 2 would leave a single copy.
 fn can_complete(partition: &PartitionRegistration) -> bool {
     let are_in_sync = |replicas: &[i32]| replicas.iter().all(|id| partition.isr.contains(id));
     if partition.adding_replicas.len() < partition.removing_replicas.len() {

@@ -1,4 +1,5 @@
-//! Creates, changes and deletes topics, and validates their names (Kafka: `org.apache.kafka.common.internals.Topic`).
+//! Creates, changes and deletes topics, and validates their names (Kafka:
+//! `org.apache.kafka.common.internals.Topic`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use super::{ConfigChange, ConfigOp, ControllerError, CreateTopic, CreatedTopic, 
 use crate::cluster_state::{PartitionRegistration, TopicState};
 use crate::configs::{SettingScope, warn_of_ignored_settings};
 
-/// Maximum number of new partitions in a request, for all of its topics together (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
+/// Maximum number of new partitions in a request, for all of its topics together
+/// (`ReplicationControlManager.MAX_PARTITIONS_PER_BATCH`).
 pub(crate) const MAX_PARTITIONS_PER_REQUEST: usize = 10_000;
 
 impl ControllerEngine {
@@ -34,8 +36,8 @@ impl ControllerEngine {
             if request.num_partitions != -1 || request.replication_factor != -1 {
                 return refuse(
                     ErrorCode::INVALID_REQUEST,
-                    "A manual partition assignment was specified, but numPartitions or replicationFactor was not set \
-                     to -1.",
+                    "A manual partition assignment was specified, but numPartitions or \
+                     replicationFactor was not set to -1.",
                 );
             }
             self.validate_assignments(request.assignments, None)?
@@ -48,8 +50,9 @@ impl ControllerEngine {
         };
         if !validate_only {
             let usable = |id| self.is_usable(id);
-            let partitions =
-                assignments.into_iter().map(|replicas| PartitionRegistration::new(replicas, usable));
+            let partitions = assignments
+                .into_iter()
+                .map(|replicas| PartitionRegistration::new(replicas, usable));
             warn_of_ignored(&request.name, &configs);
             let topic = TopicState { id: request.id, configs, partitions: partitions.collect() };
             self.store_partitions(&request.name, topic, 0);
@@ -79,7 +82,8 @@ impl ControllerEngine {
                 return refuse(
                     ErrorCode::INVALID_PARTITIONS,
                     format!(
-                        "The topic {name} currently has {current} partition(s); {count} would not be an increase."
+                        "The topic {name} currently has {current} partition(s); {count} would not \
+                         be an increase."
                     ),
                 );
             }
@@ -92,7 +96,8 @@ impl ControllerEngine {
             Some(added) => added,
         };
         // During a reassignment, a partition has more replicas than its target.
-        let factor = topic.partitions.first().map_or(1, |partition| partition.target_replicas().len());
+        let factor =
+            topic.partitions.first().map_or(1, |partition| partition.target_replicas().len());
         let replicas = match assignments {
             None => self.assign(current, added, factor)?,
             Some(given) if given.len() == added => {
@@ -102,7 +107,8 @@ impl ControllerEngine {
                 return refuse(
                     ErrorCode::INVALID_REPLICA_ASSIGNMENT,
                     format!(
-                        "Attempted to add {added} additional partition(s), but only {} assignment(s) were specified.",
+                        "Attempted to add {added} additional partition(s), but only {} \
+                         assignment(s) were specified.",
                         given.len()
                     ),
                 );
@@ -111,29 +117,36 @@ impl ControllerEngine {
         if !validate_only {
             let mut topic = TopicState::clone(topic);
             let usable = |id| self.is_usable(id);
-            topic
-                .partitions
-                .extend(replicas.into_iter().map(|replicas| PartitionRegistration::new(replicas, usable)));
+            topic.partitions.extend(
+                replicas.into_iter().map(|replicas| PartitionRegistration::new(replicas, usable)),
+            );
             self.store_partitions(name, topic, current);
         }
         Ok(())
     }
 
-    /// Checks the total number of partitions in a request (Kafka: `ReplicationControlManager.validateTotalNumberOfPartitions`). As in
-    /// Kafka, this is the first check, and it rejects all topics of the request.
+    /// Checks the total number of partitions in a request (Kafka:
+    /// `ReplicationControlManager.validateTotalNumberOfPartitions`). As in Kafka, this is the first
+    /// check, and it rejects all topics of the request.
     ///
     /// # Errors
     /// POLICY_VIOLATION.
-    pub(crate) fn check_total_created(&self, topics: &[CreateTopic]) -> Result<(), ControllerError> {
-        check_total(topics.iter().map(|topic| match (topic.assignments.len(), topic.num_partitions) {
-            (0, -1) => self.config.default_partitions.try_into().unwrap_or(0),
-            (0, count) => count.try_into().unwrap_or(0),
-            (assigned, _) => assigned,
+    pub(crate) fn check_total_created(
+        &self,
+        topics: &[CreateTopic],
+    ) -> Result<(), ControllerError> {
+        check_total(topics.iter().map(|topic| {
+            match (topic.assignments.len(), topic.num_partitions) {
+                (0, -1) => self.config.default_partitions.try_into().unwrap_or(0),
+                (0, count) => count.try_into().unwrap_or(0),
+                (assigned, _) => assigned,
+            }
         }))
     }
 
-    /// Like [`check_total_created`](Self::check_total_created), for topics that get more partitions. Kafka has no such check; it rejects
-    /// the request when it creates too many records (`QuorumController.MAX_RECORDS_PER_USER_OP`).
+    /// Like [`check_total_created`](Self::check_total_created), for topics that get more
+    /// partitions. Kafka has no such check; it rejects the request when it creates too many records
+    /// (`QuorumController.MAX_RECORDS_PER_USER_OP`).
     ///
     /// # Errors
     /// POLICY_VIOLATION.
@@ -161,7 +174,10 @@ impl ControllerEngine {
             TopicSelector::Id(id) => match self.state.topic_by_id(*id) {
                 Some((name, _)) => name.clone(),
                 None => {
-                    return refuse(ErrorCode::UNKNOWN_TOPIC_ID, "This server does not host this topic ID.");
+                    return refuse(
+                        ErrorCode::UNKNOWN_TOPIC_ID,
+                        "This server does not host this topic ID.",
+                    );
                 }
             },
         };
@@ -178,7 +194,8 @@ impl ControllerEngine {
         Ok((name, id))
     }
 
-    /// Changes settings of a topic, all of them or none. With `validate_only`, only checks the request.
+    /// Changes settings of a topic, all of them or none. With `validate_only`, only checks the
+    /// request.
     ///
     /// # Errors
     /// INVALID_CONFIG, and UNKNOWN_TOPIC_OR_PARTITION.
@@ -198,11 +215,15 @@ impl ControllerEngine {
                 _ => SettingScope::Topic.default_list(name),
             },
         )?;
-        let code =
-            if name.is_empty() { ErrorCode::INVALID_REQUEST } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
+        let code = if name.is_empty() {
+            ErrorCode::INVALID_REQUEST
+        } else {
+            ErrorCode::INVALID_TOPIC_EXCEPTION
+        };
         validate_topic_name(name).or_else(|message| refuse(code, message))?;
-        let configs =
-            validate_configs(configs.into_iter().map(|(name, value)| (name, Some(value))).collect())?;
+        let configs = validate_configs(
+            configs.into_iter().map(|(name, value)| (name, Some(value))).collect(),
+        )?;
         let Some(topic) = topic else {
             return refuse(
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -219,7 +240,8 @@ impl ControllerEngine {
         }
         self.apply_min_insync_replicas(name);
         self.commit(&Batch { configs_changed: true, ..Batch::default() });
-        let is_unclean = self.state.topics.get(name).is_some_and(|topic| self.allows_unclean_election(topic));
+        let is_unclean =
+            self.state.topics.get(name).is_some_and(|topic| self.allows_unclean_election(topic));
         if was_clean && is_unclean {
             self.elect_missing_leaders(name);
         }
@@ -235,10 +257,12 @@ impl ControllerEngine {
         self.commit(&batch);
     }
 
-    /// Distributes partitions over the registered brokers, starting with a different broker for each topic (Kafka: `StripedReplicaPlacer`).
+    /// Distributes partitions over the registered brokers, starting with a different broker for
+    /// each topic (Kafka: `StripedReplicaPlacer`).
     ///
-    /// A broker that is down, is shutting down or has a failed disk gets replicas only if the others are too few. It is then last in their
-    /// list, so that it is not the preferred leader, and it joins the ISR when it is back.
+    /// A broker that is down, is shutting down or has a failed disk gets replicas only if the
+    /// others are too few. It is then last in their list, so that it is not the preferred leader,
+    /// and it joins the ISR when it is back.
     fn assign(
         &self,
         start: usize,
@@ -250,8 +274,9 @@ impl ControllerEngine {
             return refuse(
                 ErrorCode::INVALID_REPLICATION_FACTOR,
                 format!(
-                    "Unable to replicate the partition {factor} time(s): The target replication factor of {factor} \
-                     cannot be reached because only {registered} broker(s) are registered."
+                    "Unable to replicate the partition {factor} time(s): The target replication \
+                     factor of {factor} cannot be reached because only {registered} broker(s) are \
+                     registered."
                 ),
             );
         }
@@ -276,7 +301,10 @@ impl ControllerEngine {
             return refuse(ErrorCode::INVALID_TOPIC_EXCEPTION, message);
         }
         if self.state.topics.contains_key(name) {
-            return refuse(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists."));
+            return refuse(
+                ErrorCode::TOPIC_ALREADY_EXISTS,
+                format!("Topic '{name}' already exists."),
+            );
         }
         if !name.contains(['.', '_']) {
             return Ok(());
@@ -312,7 +340,8 @@ impl ControllerEngine {
         }
     }
 
-    /// Checks the replicas in a request. Each partition must have `factor` replicas, or as many as the first one.
+    /// Checks the replicas in a request. Each partition must have `factor` replicas, or as many as
+    /// the first one.
     fn validate_assignments(
         &self,
         mut assignments: Vec<(i32, Vec<i32>)>,
@@ -320,16 +349,19 @@ impl ControllerEngine {
     ) -> Result<Vec<Vec<i32>>, ControllerError> {
         let invalid = |message: String| refuse(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
         assignments.sort_unstable();
-        let factor = factor.or(assignments.first().map(|(_, replicas)| replicas.len())).unwrap_or(0);
+        let factor =
+            factor.or(assignments.first().map(|(_, replicas)| replicas.len())).unwrap_or(0);
         for (expected, (partition, replicas)) in (0i32..).zip(&assignments) {
             if *partition != expected {
                 return invalid(format!(
-                    "partitions should be a consecutive 0-based integer sequence; {expected} is missing"
+                    "partitions should be a consecutive 0-based integer sequence; {expected} is \
+                     missing"
                 ));
             }
             if replicas.is_empty() || replicas.len() != factor {
                 return invalid(format!(
-                    "The manual partition assignment includes a partition with {} replica(s), but others have {factor}.",
+                    "The manual partition assignment includes a partition with {} replica(s), but \
+                     others have {factor}.",
                     replicas.len()
                 ));
             }
@@ -340,10 +372,13 @@ impl ControllerEngine {
                 ));
             }
             self.check_registered(replicas)?;
-            if !replicas.iter().any(|id| self.live.get(id).is_some_and(|broker| !broker.shutting_down)) {
+            if !replicas
+                .iter()
+                .any(|id| self.live.get(id).is_some_and(|broker| !broker.shutting_down))
+            {
                 return invalid(format!(
-                    "All brokers in the manual partition assignment {replicas:?} are fenced or in controlled shutdown, so \
-                     the partition would have no leader."
+                    "All brokers in the manual partition assignment {replicas:?} are fenced or in \
+                     controlled shutdown, so the partition would have no leader."
                 ));
             }
         }
@@ -356,7 +391,8 @@ impl ControllerEngine {
             Some(unknown) => refuse(
                 ErrorCode::INVALID_REPLICA_ASSIGNMENT,
                 format!(
-                    "The manual partition assignment includes broker {unknown}, but no such broker is registered."
+                    "The manual partition assignment includes broker {unknown}, but no such \
+                     broker is registered."
                 ),
             ),
             None => Ok(()),
@@ -378,8 +414,8 @@ fn check_total(partitions: impl Iterator<Item = usize>) -> Result<(), Controller
     refuse(
         ErrorCode::POLICY_VIOLATION,
         format!(
-            "Excessively large number of partitions per request: {total}, but at most {MAX_PARTITIONS_PER_REQUEST} are \
-             allowed, of all its topics together."
+            "Excessively large number of partitions per request: {total}, but at most \
+             {MAX_PARTITIONS_PER_REQUEST} are allowed, of all its topics together."
         ),
     )
 }
@@ -420,7 +456,8 @@ fn validate_configs(
     Ok(checked)
 }
 
-/// Applies changes to `configs`, in order. Does not check the new values. `default_list` returns `None` for a setting that is not a list.
+/// Applies changes to `configs`, in order. Does not check the new values. `default_list` returns
+/// `None` for a setting that is not a list.
 pub(crate) fn apply_config_changes(
     mut configs: BTreeMap<String, String>,
     changes: Vec<ConfigChange>,
@@ -440,7 +477,10 @@ pub(crate) fn apply_config_changes(
                 continue;
             }
             (_, None) => {
-                return refuse(ErrorCode::INVALID_CONFIG, format!("Null value not supported for: {name}"));
+                return refuse(
+                    ErrorCode::INVALID_CONFIG,
+                    format!("Null value not supported for: {name}"),
+                );
             }
             (ConfigOp::Set, Some(value)) => value,
             (ConfigOp::Append | ConfigOp::Subtract, Some(value)) => {
@@ -481,14 +521,15 @@ pub(crate) fn validate_topic_name(name: &str) -> Result<(), String> {
     }
     if name.len() > MAX_NAME_LENGTH {
         return Err(format!(
-            "Topic name is invalid: the length of '{name}' is longer than the max allowed length {MAX_NAME_LENGTH}"
+            "Topic name is invalid: the length of '{name}' is longer than the max allowed length \
+             {MAX_NAME_LENGTH}"
         ));
     }
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if !name.chars().all(legal) {
         return Err(format!(
-            "Topic name is invalid: '{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' \
-             and '-'"
+            "Topic name is invalid: '{name}' contains one or more characters other than ASCII \
+             alphanumerics, '.', '_' and '-'"
         ));
     }
     Ok(())

@@ -5,17 +5,23 @@ use std::sync::Arc;
 use milena_protocol::messages::leader_and_isr_request::{
     LeaderAndIsrLiveLeader, LeaderAndIsrPartitionState, LeaderAndIsrTopicState,
 };
-use milena_protocol::messages::stop_replica_request::{StopReplicaPartitionState, StopReplicaTopicState};
+use milena_protocol::messages::stop_replica_request::{
+    StopReplicaPartitionState, StopReplicaTopicState,
+};
 use milena_protocol::messages::update_metadata_request::{
-    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState, UpdateMetadataTopicState,
+    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState,
+    UpdateMetadataTopicState,
 };
 use milena_protocol::messages::{LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest};
 
 use super::{ControlRequest, ControlStamp};
 use crate::cluster_state::PartitionRegistration;
-use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, MetadataUpdate, PartitionUpdate, TopicUpdate};
+use crate::metadata_cache::{
+    BrokerEndpoint, BrokerInfo, MetadataUpdate, PartitionUpdate, TopicUpdate,
+};
 use crate::replica_manager::{
-    LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition, StopReplicaTopic,
+    LeaderAndIsr, LeaderAndIsrTopic, LiveLeader, StopReplica, StopReplicaPartition,
+    StopReplicaTopic,
 };
 
 /// The message versions that the controller uses.
@@ -23,7 +29,10 @@ pub(crate) const LEADER_AND_ISR_VERSION: i16 = 7;
 pub(crate) const STOP_REPLICA_VERSION: i16 = 4;
 pub(crate) const UPDATE_METADATA_VERSION: i16 = 8;
 
-pub(crate) fn leader_and_isr_request(head: &ControlRequest, body: &LeaderAndIsr) -> LeaderAndIsrRequest {
+pub(crate) fn leader_and_isr_request(
+    head: &ControlRequest,
+    body: &LeaderAndIsr,
+) -> LeaderAndIsrRequest {
     let topic = |topic: &LeaderAndIsrTopic| LeaderAndIsrTopicState {
         topic_name: topic.name.to_string(),
         topic_id: topic.id,
@@ -81,7 +90,11 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
     let topic = |topic: LeaderAndIsrTopicState| LeaderAndIsrTopic {
         name: topic.topic_name.into(),
         id: topic.topic_id,
-        partitions: topic.partition_states.into_iter().map(|p| (p.partition_index, state(p))).collect(),
+        partitions: topic
+            .partition_states
+            .into_iter()
+            .map(|p| (p.partition_index, state(p)))
+            .collect(),
     };
     let leader = |leader: LeaderAndIsrLiveLeader| {
         let port = u16::try_from(leader.port).ok()?;
@@ -94,7 +107,10 @@ pub(crate) fn leader_and_isr(request: LeaderAndIsrRequest) -> (ControlStamp, Lea
     (stamp, body)
 }
 
-pub(crate) fn stop_replica_request(head: &ControlRequest, body: &StopReplica) -> StopReplicaRequest {
+pub(crate) fn stop_replica_request(
+    head: &ControlRequest,
+    body: &StopReplica,
+) -> StopReplicaRequest {
     let partition = |partition: &StopReplicaPartition| StopReplicaPartitionState {
         partition_index: partition.partition,
         leader_epoch: partition.leader_epoch,

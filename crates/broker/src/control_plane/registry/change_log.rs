@@ -1,4 +1,5 @@
-//! The format of the change log. Each transaction is one line: a CRC-32C in hexadecimal, a space, and its version and changes as JSON.
+//! The format of the change log. Each transaction is one line: a CRC-32C in hexadecimal, a space,
+//! and its version and changes as JSON.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,7 +32,10 @@ enum ClusterChange {
 
 /// Creates the line that changes `old` into `new`.
 pub(super) fn encode(old: &RegistryState, new: &RegistryState) -> serde_json::Result<String> {
-    let json = serde_json::to_string(&ChangeLogEntry { version: new.version, changes: changes(old, new) })?;
+    let json = serde_json::to_string(&ChangeLogEntry {
+        version: new.version,
+        changes: changes(old, new),
+    })?;
     Ok(format!("{:08x} {json}\n", crc32c::crc32c(json.as_bytes())))
 }
 
@@ -43,7 +47,8 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     let counters = [
         changed(&old.next_broker_epoch, &new.next_broker_epoch).map(ClusterChange::NextBrokerEpoch),
         changed(&old.next_producer_id, &new.next_producer_id).map(ClusterChange::NextProducerId),
-        changed(&before.controller_epoch, &after.controller_epoch).map(ClusterChange::ControllerEpoch),
+        changed(&before.controller_epoch, &after.controller_epoch)
+            .map(ClusterChange::ControllerEpoch),
         changed(&before.broker_epochs, &after.broker_epochs).map(ClusterChange::BrokerEpochs),
     ];
     let mut changes: Vec<_> = counters.into_iter().flatten().collect();
@@ -62,15 +67,21 @@ fn changes(old: &RegistryState, new: &RegistryState) -> Vec<ClusterChange> {
     changes
 }
 
-/// Describes the change of a topic for the log. Most changes are new leaders or ISRs for a few partitions, and then only those partitions
-/// are written.
-fn topic_change(name: String, old: Option<&Arc<TopicState>>, new: Option<&Arc<TopicState>>) -> ClusterChange {
+/// Describes the change of a topic for the log. Most changes are new leaders or ISRs for a few
+/// partitions, and then only those partitions are written.
+fn topic_change(
+    name: String,
+    old: Option<&Arc<TopicState>>,
+    new: Option<&Arc<TopicState>>,
+) -> ClusterChange {
     if let (Some(old), Some(new)) = (old, new)
-        && (old.id, &old.configs, old.partitions.len()) == (new.id, &new.configs, new.partitions.len())
+        && (old.id, &old.configs, old.partitions.len())
+            == (new.id, &new.configs, new.partitions.len())
     {
         let pairs = old.partitions.iter().zip(&new.partitions).enumerate();
-        let states =
-            pairs.filter(|(_, (old, new))| old != new).map(|(number, (_, new))| (number, new.clone()));
+        let states = pairs
+            .filter(|(_, (old, new))| old != new)
+            .map(|(number, (_, new))| (number, new.clone()));
         return ClusterChange::Partitions { topic: name, states: states.collect() };
     }
     ClusterChange::Topic { name, state: new.cloned() }
@@ -87,20 +98,29 @@ pub(super) enum ChangeLogEnd {
 /// Applies the transactions of `log` that are newer than `state`.
 ///
 /// # Errors
-/// The number of the first line that is damaged or does not follow from `state`. A crash can damage only the last line, which is ignored.
+/// The number of the first line that is damaged or does not follow from `state`. A crash can damage
+/// only the last line, which is ignored.
 pub(super) fn replay(state: &mut RegistryState, log: &[u8]) -> Result<ChangeLogEnd, usize> {
     let mut end = ChangeLogEnd::Complete;
     let mut lines = log.split_inclusive(|byte| *byte == b'\n').zip(1_usize..).peekable();
     while let Some((line, number)) = lines.next() {
         let Some(json) = checked_json(line) else {
-            return if lines.peek().is_none() { Ok(ChangeLogEnd::Interrupted) } else { Err(number) };
+            return if lines.peek().is_none() {
+                Ok(ChangeLogEnd::Interrupted)
+            } else {
+                Err(number)
+            };
         };
         let entry: ChangeLogEntry = serde_json::from_str(json).map_err(|_| number)?;
         match entry.version.saturating_sub(state.version) {
             0 => end = ChangeLogEnd::Interrupted,
             1 => {
                 state.version = entry.version;
-                entry.changes.into_iter().try_for_each(|change| apply(state, change)).ok_or(number)?;
+                entry
+                    .changes
+                    .into_iter()
+                    .try_for_each(|change| apply(state, change))
+                    .ok_or(number)?;
             }
             _ => return Err(number),
         }
@@ -133,7 +153,9 @@ fn apply(registry: &mut RegistryState, change: ClusterChange) -> Option<()> {
                 *topic.partitions.get_mut(number)? = state;
             }
         }
-        ClusterChange::Setting { resource, name, value } => registry.settings.set(&resource, &name, value),
+        ClusterChange::Setting { resource, name, value } => {
+            registry.settings.set(&resource, &name, value)
+        }
     }
     Some(())
 }

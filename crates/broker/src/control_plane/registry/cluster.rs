@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 use super::store::RegistryStore;
 use super::{
-    ControllerInfo, Registration, RegistryConfig, RegistryEngine, RegistryError, RegistryState, RegistryView,
+    ControllerInfo, Registration, RegistryConfig, RegistryEngine, RegistryError, RegistryState,
+    RegistryView,
 };
 use crate::BrokerError;
 use crate::cluster_state::{ClusterState, changed_entries};
@@ -39,7 +40,8 @@ type ConfigListener = Arc<dyn Fn(Option<&str>) + Send + Sync>;
 
 /// The registry that the brokers of a process share, in place of ZooKeeper.
 ///
-/// Each method saves its change before it returns, and before watchers see the change. Methods with "Blocking" wait for the disk.
+/// Each method saves its change before it returns, and before watchers see the change. Methods with
+/// "Blocking" wait for the disk.
 pub(crate) struct ClusterRegistry {
     /// Locked while the file is written.
     engine: Mutex<RegistryEngine>,
@@ -73,15 +75,17 @@ impl ClusterRegistry {
         Self::open_as(store, config, None)
     }
 
-    /// Opens the registry, or creates one for a new cluster. If `cluster_id` is given, the registry must have that id. Blocking.
+    /// Opens the registry, or creates one for a new cluster. If `cluster_id` is given, the registry
+    /// must have that id. Blocking.
     pub(crate) fn open_as(
         mut store: RegistryStore,
         config: RegistryConfig,
         cluster_id: Option<&str>,
     ) -> Result<Self, BrokerError> {
         // The id must be printable, because it is stored as a line of meta.properties.
-        let is_valid =
-            |id: &str| (1..=255).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
+        let is_valid = |id: &str| {
+            (1..=255).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
+        };
         if !cluster_id.is_none_or(is_valid) {
             let reason = "invalid cluster id: use 1 to 255 ASCII characters without spaces";
             return Err(BrokerError::InvalidConfig(reason.to_owned()));
@@ -89,8 +93,9 @@ impl ClusterRegistry {
         let state = match store.load()? {
             Some(state) => state,
             None => {
-                let state =
-                    RegistryState::new(cluster_id.map_or_else(|| random_uuid().to_string(), str::to_owned));
+                let state = RegistryState::new(
+                    cluster_id.map_or_else(|| random_uuid().to_string(), str::to_owned),
+                );
                 // Save the cluster id before a broker uses it.
                 store.create_dir()?;
                 store.save(&state)?;
@@ -100,7 +105,8 @@ impl ClusterRegistry {
         if let Some(wanted) = cluster_id.filter(|wanted| *wanted != state.cluster.cluster_id) {
             let found = &state.cluster.cluster_id;
             let reason = format!(
-                "the cluster id is {wanted}, but the data directory belongs to {found}: use another directory"
+                "the cluster id is {wanted}, but the data directory belongs to {found}: use \
+                 another directory"
             );
             return Err(BrokerError::InvalidConfig(reason));
         }
@@ -135,7 +141,10 @@ impl ClusterRegistry {
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
             let Some(topic) = topic else { continue };
             for (number, new) in (0..).zip(&topic.partitions) {
-                if before.partition(name, number).is_none_or(|old| old.leader_epoch != new.leader_epoch) {
+                if before
+                    .partition(name, number)
+                    .is_none_or(|old| old.leader_epoch != new.leader_epoch)
+                {
                     let partition = JournalPartition { topic: topic.id, number };
                     journal.record_leader(partition, new.leader, is_internal_topic(name));
                 }
@@ -177,7 +186,8 @@ impl ClusterRegistry {
         })
     }
 
-    /// The endpoints with which a broker has last registered, alive or not. `None` if it has not run since the cluster started.
+    /// The endpoints with which a broker has last registered, alive or not. `None` if it has not
+    /// run since the cluster started.
     pub(crate) fn last_endpoints(&self, broker: i32) -> Option<BrokerInfo> {
         self.last_endpoints.lock().get(&broker).cloned()
     }
@@ -191,8 +201,9 @@ impl ClusterRegistry {
         })
     }
 
-    /// Extends all sessions if there was no heartbeat of any broker for half a session timeout. Then the whole process was stopped, for
-    /// example on a busy or sleeping machine, and its brokers are not dead.
+    /// Extends all sessions if there was no heartbeat of any broker for half a session timeout.
+    /// Then the whole process was stopped, for example on a busy or sleeping machine, and its
+    /// brokers are not dead.
     fn extend_sessions_after_stop(&self, engine: &mut RegistryEngine, now: Duration) {
         let before = std::mem::replace(&mut *self.last_heartbeat_at.lock(), now);
         let silence = now.saturating_sub(before);
@@ -207,7 +218,11 @@ impl ClusterRegistry {
     }
 
     /// Records that the log directory of a broker has failed.
-    pub(crate) fn log_dir_failed(&self, broker: i32, epoch: i64) -> Result<(), ClusterRegistryError> {
+    pub(crate) fn log_dir_failed(
+        &self,
+        broker: i32,
+        epoch: i64,
+    ) -> Result<(), ClusterRegistryError> {
         self.transaction(|engine| engine.log_dir_failed(broker, epoch))
     }
 
@@ -243,7 +258,8 @@ impl ClusterRegistry {
         self.transaction(RegistryEngine::allocate_producer_ids)
     }
 
-    /// Calls `listener` when the settings of a topic or of brokers change. Replaces an earlier listener of the same broker.
+    /// Calls `listener` when the settings of a topic or of brokers change. Replaces an earlier
+    /// listener of the same broker.
     pub(crate) fn listen_to_configs(&self, broker: i32, listener: ConfigListener) {
         self.config_listeners.lock().insert(broker, listener);
     }
@@ -258,7 +274,8 @@ impl ClusterRegistry {
         let (response, affects_brokers) = self.transaction(|engine| {
             let before = engine.state().settings.clone();
             let response = engine.alter_settings(alter);
-            let is_broker = |resource: &SettingResource| matches!(resource, SettingResource::Broker(_));
+            let is_broker =
+                |resource: &SettingResource| matches!(resource, SettingResource::Broker(_));
             Ok((response, engine.state().settings.changed_since(&before).any(is_broker)))
         })?;
         if affects_brokers {
@@ -268,14 +285,19 @@ impl ClusterRegistry {
         Ok(response)
     }
 
-    /// Creates SCRAM users, or replaces their passwords. It is slow, so call it only before the brokers register. Blocking.
+    /// Creates SCRAM users, or replaces their passwords. It is slow, so call it only before the
+    /// brokers register. Blocking.
     pub(crate) fn set_passwords(&self, users: &[ScramUser]) -> Result<(), ClusterRegistryError> {
         if users.is_empty() {
             return Ok(());
         }
         self.alter_settings(|settings| {
             for ScramUser { name, hash, password } in users {
-                settings.set_credential(name, *hash, Some(&ScramCredential::from_password(*hash, password)));
+                settings.set_credential(
+                    name,
+                    *hash,
+                    Some(&ScramCredential::from_password(*hash, password)),
+                );
             }
         })
     }
@@ -289,7 +311,12 @@ impl ClusterRegistry {
         // Call the listeners without holding a lock, because they wait for the locks of logs.
         let listeners = self.config_listeners.lock().clone();
         for (name, topic) in changed_entries(&before.topics, &after.topics) {
-            if before.topics.get(name).zip(topic).is_some_and(|(old, new)| old.configs != new.configs) {
+            if before
+                .topics
+                .get(name)
+                .zip(topic)
+                .is_some_and(|(old, new)| old.configs != new.configs)
+            {
                 listeners.values().for_each(|listener| listener(Some(name)));
             }
         }
@@ -307,7 +334,8 @@ impl ClusterRegistry {
         Ok(response?)
     }
 
-    /// Saves and publishes the changes of the engine. If they cannot be saved, it returns to `before`.
+    /// Saves and publishes the changes of the engine. If they cannot be saved, it returns to
+    /// `before`.
     fn commit(
         &self,
         engine: &mut RegistryEngine,

@@ -13,7 +13,8 @@ use crate::replica_manager::{IntactLogs, LeaderlessLogs};
 /// Number of producer ids that a broker gets at a time (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 const PRODUCER_ID_BLOCK: i64 = 1_000;
 
-/// How many broker epochs are reserved with one write to the disk, so that most registrations need none.
+/// How many broker epochs are reserved with one write to the disk, so that most registrations need
+/// none.
 const BROKER_EPOCH_BLOCK: i64 = 1_000;
 
 /// Settings of the registry.
@@ -87,7 +88,8 @@ pub struct ControllerInfo {
     pub epoch: i32,
 }
 
-/// The live brokers and the controller. Watchers may miss intermediate states: a broker that died and returned has a new epoch.
+/// The live brokers and the controller. Watchers may miss intermediate states: a broker that died
+/// and returned has a new epoch.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RegistryView {
     /// The live brokers.
@@ -108,7 +110,8 @@ pub(crate) struct Registration {
 /// Why the registry rejects a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RegistryError {
-    /// The broker has no session with this epoch: it has timed out or registered again. The broker must register again.
+    /// The broker has no session with this epoch: it has timed out or registered again. The broker
+    /// must register again.
     #[error("broker {broker} has no session with epoch {epoch}: it must register again")]
     NoSession {
         /// The broker id.
@@ -137,7 +140,8 @@ pub(crate) enum RegistryError {
 pub(crate) struct RegistryEngine {
     config: RegistryConfig,
     state: RegistryState,
-    /// The epoch of the next registration. The epochs from this one to `state.next_broker_epoch` are reserved.
+    /// The epoch of the next registration. The epochs from this one to `state.next_broker_epoch`
+    /// are reserved.
     next_broker_epoch: i64,
     sessions: BTreeMap<i32, Session>,
     /// The controller. Its broker always has a session.
@@ -164,7 +168,8 @@ impl RegistryEngine {
         &self.state
     }
 
-    /// Ends a transaction. Returns whether [`state`](Self::state) has changed since the last call; it has a new version then.
+    /// Ends a transaction. Returns whether [`state`](Self::state) has changed since the last call;
+    /// it has a new version then.
     pub(crate) fn take_needs_persist(&mut self) -> bool {
         self.state.version += u64::from(self.needs_persist);
         std::mem::take(&mut self.needs_persist)
@@ -172,11 +177,13 @@ impl RegistryEngine {
 
     /// The current view for watchers.
     pub(crate) fn view(&self) -> RegistryView {
-        let brokers = self.sessions.iter().map(|(id, session)| (*id, session.broker.clone())).collect();
+        let brokers =
+            self.sessions.iter().map(|(id, session)| (*id, session.broker.clone())).collect();
         RegistryView { brokers, controller: self.controller }
     }
 
-    /// Registers a broker that has just started. This ends its earlier session, and its term as the controller if it had one.
+    /// Registers a broker that has just started. This ends its earlier session, and its term as the
+    /// controller if it had one.
     pub(crate) fn register(
         &mut self,
         info: BrokerInfo,
@@ -201,7 +208,12 @@ impl RegistryEngine {
     ///
     /// # Errors
     /// [`RegistryError::NoSession`] if the session has timed out.
-    pub(crate) fn heartbeat(&mut self, broker: i32, epoch: i64, now: Duration) -> Result<(), RegistryError> {
+    pub(crate) fn heartbeat(
+        &mut self,
+        broker: i32,
+        epoch: i64,
+        now: Duration,
+    ) -> Result<(), RegistryError> {
         self.expire_sessions(now);
         let timeout = self.config.session_timeout;
         let session = self.session_mut(broker, epoch)?;
@@ -212,15 +224,16 @@ impl RegistryEngine {
     /// Ends the session of a broker that is stopping.
     ///
     /// # Errors
-    /// [`RegistryError::NoSession`] if the session has already ended, or the broker has registered again.
+    /// [`RegistryError::NoSession`] if the session has already ended, or the broker has registered
+    /// again.
     pub(crate) fn unregister(&mut self, broker: i32, epoch: i64) -> Result<(), RegistryError> {
         self.session_mut(broker, epoch)?;
         self.end_session(broker);
         Ok(())
     }
 
-    /// Records that the log directory of a broker has failed (Kafka: `KafkaZkClient.propagateLogDirEvent`), until the broker registers
-    /// again with recovered logs.
+    /// Records that the log directory of a broker has failed (Kafka:
+    /// `KafkaZkClient.propagateLogDirEvent`), until the broker registers again with recovered logs.
     ///
     /// # Errors
     /// [`RegistryError::NoSession`].
@@ -240,7 +253,8 @@ impl RegistryEngine {
         logs: LeaderlessLogs,
     ) -> Result<(), RegistryError> {
         let reported = &mut self.session_mut(broker, epoch)?.broker.leaderless_logs;
-        // Keep the old `Arc` if nothing has changed. Views are compared after each heartbeat, which is quick only for the same `Arc`.
+        // Keep the old `Arc` if nothing has changed. Views are compared after each heartbeat, which
+        // is quick only for the same `Arc`.
         if **reported != logs {
             *reported = Arc::new(logs);
         }
@@ -269,7 +283,8 @@ impl RegistryEngine {
         self.sessions.values().map(|session| session.expires_at).min()
     }
 
-    /// Makes a broker the controller, with a new controller epoch. Returns the cluster state for it. The first request wins.
+    /// Makes a broker the controller, with a new controller epoch. Returns the cluster state for
+    /// it. The first request wins.
     ///
     /// # Errors
     /// [`RegistryError::ControllerExists`], [`RegistryError::NoSession`].
@@ -300,11 +315,15 @@ impl RegistryEngine {
     /// Replaces the cluster state.
     ///
     /// # Errors
-    /// [`RegistryError::StaleControllerEpoch`] if there is a newer controller than the one of `next`. Nothing changes then.
+    /// [`RegistryError::StaleControllerEpoch`] if there is a newer controller than the one of
+    /// `next`. Nothing changes then.
     pub(crate) fn write(&mut self, next: Arc<ClusterState>) -> Result<(), RegistryError> {
         let current = self.state.cluster.controller_epoch;
         if next.controller_epoch != current {
-            return Err(RegistryError::StaleControllerEpoch { epoch: next.controller_epoch, current });
+            return Err(RegistryError::StaleControllerEpoch {
+                epoch: next.controller_epoch,
+                current,
+            });
         }
         self.needs_persist |= self.state.cluster != next;
         self.state.cluster = next;
@@ -331,7 +350,8 @@ impl RegistryEngine {
     }
 
     fn session_mut(&mut self, broker: i32, epoch: i64) -> Result<&mut Session, RegistryError> {
-        let session = self.sessions.get_mut(&broker).filter(|session| session.broker.epoch == epoch);
+        let session =
+            self.sessions.get_mut(&broker).filter(|session| session.broker.epoch == epoch);
         session.ok_or(RegistryError::NoSession { broker, epoch })
     }
 

@@ -1,7 +1,9 @@
-//! The registry replaces ZooKeeper: it manages the live brokers, the controller, and the saved cluster state.
+//! The registry replaces ZooKeeper: it manages the live brokers, the controller, and the saved
+//! cluster state.
 //!
-//! [`RegistryEngine`] is pure, and gets the time as the argument `now`. [`ClusterRegistry`] uses it, and saves its state before any broker
-//! sees a change. [`RegistryStore`] has the files: a snapshot, and the `change_log` since then.
+//! [`RegistryEngine`] is pure, and gets the time as the argument `now`. [`ClusterRegistry`] uses
+//! it, and saves its state before any broker sees a change. [`RegistryStore`] has the files: a
+//! snapshot, and the `change_log` since then.
 
 mod change_log;
 mod cluster;

@@ -1,7 +1,7 @@
 //! [`RegistryStore`]: saves the state of the registry as a snapshot in JSON, a copy of it, and a log of the later changes.
 //!
-//! A change costs one append and one sync. A new snapshot replaces the log when the log has outgrown the old one, and when the end of
-//! the log may be damaged.
+//! A change costs one append and one sync. A new snapshot replaces the log when the log has
+//! outgrown the old one, and when the end of the log may be damaged.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -30,7 +30,8 @@ const COPY_SUFFIX: &str = ".copy";
 const VERSION: u32 = 2;
 const VERSION_WITHOUT_LOG: u32 = 1;
 
-/// The log may always grow to this size. Otherwise a small cluster would write a snapshot for nearly each change.
+/// The log may always grow to this size. Otherwise a small cluster would write a snapshot for
+/// nearly each change.
 const MIN_LOG_LIMIT: usize = 256 * 1024;
 
 /// The files of the registry.
@@ -38,7 +39,8 @@ const MIN_LOG_LIMIT: usize = 256 * 1024;
 pub(crate) struct RegistryStore {
     fs: SharedFileSystem,
     path: PathBuf,
-    /// A copy of the snapshot file. A state is used only after both files have it, so either one is valid if it can be read.
+    /// A copy of the snapshot file. A state is used only after both files have it, so either one is
+    /// valid if it can be read.
     copy: PathBuf,
     /// Disk space for deleting topics and starting brokers when the disk is full.
     reserve: DiskReserve,
@@ -106,12 +108,19 @@ impl RegistryStore {
         if format == VERSION_WITHOUT_LOG {
             return Ok(Some(state));
         }
-        let log = self.read(&self.log)?.ok_or_else(|| self.corrupt(&self.log, "the file is missing"))?;
+        let log =
+            self.read(&self.log)?.ok_or_else(|| self.corrupt(&self.log, "the file is missing"))?;
         let end = change_log::replay(&mut state, &log).map_err(|line| {
-            self.corrupt(&self.log, &format!("line {line} is damaged, or an earlier change is missing"))
+            self.corrupt(
+                &self.log,
+                &format!("line {line} is damaged, or an earlier change is missing"),
+            )
         })?;
-        let tail =
-            ChangeLogTail { state: state.clone(), log_bytes: log.len(), snapshot_bytes: content.len() };
+        let tail = ChangeLogTail {
+            state: state.clone(),
+            log_bytes: log.len(),
+            snapshot_bytes: content.len(),
+        };
         self.tail = (is_intact && end == ChangeLogEnd::Complete).then_some(tail);
         Ok(Some(state))
     }
@@ -120,7 +129,8 @@ impl RegistryStore {
         let error = match unreadable {
             Unreadable::Damaged(error) => error,
             Unreadable::Version(version) => {
-                let reason = format!("unsupported version {version}: use a newer version of Milena");
+                let reason =
+                    format!("unsupported version {version}: use a newer version of Milena");
                 return Err(BrokerError::CorruptState { path: self.path.clone(), reason });
             }
         };
@@ -135,7 +145,8 @@ impl RegistryStore {
     fn corrupt(&self, path: &Path, cause: &str) -> BrokerError {
         let dir = self.dir().display();
         let reason = format!(
-            "{cause}. Restore a backup of the file, or move {dir} away to start with an empty directory"
+            "{cause}. Restore a backup of the file, or move {dir} away to start with an empty \
+             directory"
         );
         BrokerError::CorruptState { path: path.to_owned(), reason }
     }
@@ -205,23 +216,31 @@ impl RegistryStore {
             state: &state.cluster,
             settings: &state.settings,
         })?;
-        // Create the log before the snapshot, so that a snapshot without a log always indicates data loss. Writing the snapshot syncs the
-        // directory for both.
+        // Create the log before the snapshot, so that a snapshot without a log always indicates
+        // data loss. Writing the snapshot syncs the directory for both.
         if !self.fs.exists(&self.log) {
             self.fs.open(&self.log, OpenMode::CreatePrivate)?;
         }
-        write_copies_atomically(&*self.fs, &[&self.path, &self.copy], OpenMode::CreatePrivate, &content)?;
+        write_copies_atomically(
+            &*self.fs,
+            &[&self.path, &self.copy],
+            OpenMode::CreatePrivate,
+            &content,
+        )?;
         Ok(content.len())
     }
 
-    /// Returns whether the log has this length now. If not, the next snapshot makes its lines obsolete.
+    /// Returns whether the log has this length now. If not, the next snapshot makes its lines
+    /// obsolete.
     fn truncate_log(&self, length: u64) -> bool {
         let truncated = self.fs.open(&self.log, OpenMode::ReadWrite).and_then(|log| {
             log.truncate(length)?;
             log.sync_data()
         });
         let path = self.log.display();
-        truncated.inspect_err(|error| tracing::warn!(%path, %error, "cannot truncate the change log")).is_ok()
+        truncated
+            .inspect_err(|error| tracing::warn!(%path, %error, "cannot truncate the change log"))
+            .is_ok()
     }
 }
 
@@ -249,5 +268,8 @@ fn parse(content: &[u8]) -> Result<(RegistryState, u32), Unreadable> {
     let next_producer_id = read.next_producer_id.or(older).unwrap_or(0);
     let cluster: ClusterState = serde_json::from_value(read.state)?;
     let (version, cluster, settings) = (read.state_version, Arc::new(cluster), read.settings);
-    Ok((RegistryState { version, next_broker_epoch, next_producer_id, cluster, settings }, read.version))
+    Ok((
+        RegistryState { version, next_broker_epoch, next_producer_id, cluster, settings },
+        read.version,
+    ))
 }

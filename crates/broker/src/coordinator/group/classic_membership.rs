@@ -6,29 +6,35 @@ use milena_protocol::ErrorCode;
 use tokio::time::Instant;
 
 use super::classic::{
-    ClassicGroup, GroupResponse, JoinGroup, JoinResult, LeavingMember, MAX_MEMBER_BYTES, MemberInGeneration,
-    PendingWrite, SyncGroup, SyncResult, held_bytes,
+    ClassicGroup, GroupResponse, JoinGroup, JoinResult, LeavingMember, MAX_MEMBER_BYTES,
+    MemberInGeneration, PendingWrite, SyncGroup, SyncResult, held_bytes,
 };
 use super::context::{GroupContext, GroupTimer};
 use super::records::GroupRecord;
 use super::state::{GroupState, MAX_STATE_BYTES};
 use crate::coordinator::runtime::Responder;
 
-/// When the memory for members is full, members without a request for this time are removed. They have missed
-/// three heartbeats (`heartbeat.interval.ms`), though their session timeout may be half an hour.
+/// When the memory for members is full, members without a request for this time are removed. They
+/// have missed three heartbeats (`heartbeat.interval.ms`), though their session timeout may be half
+/// an hour.
 const SILENT_AFTER: Duration = Duration::from_secs(10);
 /// The shortest time between two removals of silent members.
 const SILENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Checks a JoinGroup against the broker's limits.
-pub(super) fn check_join(context: &mut GroupContext<'_>, join: &JoinGroup) -> Result<(), ErrorCode> {
+pub(super) fn check_join(
+    context: &mut GroupContext<'_>,
+    join: &JoinGroup,
+) -> Result<(), ErrorCode> {
     let config = &context.config.broker;
     let session_timeouts = config.min_session_timeout..=config.max_session_timeout;
     let error = if join.group_id.is_empty() {
         ErrorCode::INVALID_GROUP_ID
     } else if !session_timeouts.contains(&join.session_timeout) {
         ErrorCode::INVALID_SESSION_TIMEOUT
-    } else if !context.state.groups.contains_key(&join.group_id) && context.state.bytes > MAX_STATE_BYTES {
+    } else if !context.state.groups.contains_key(&join.group_id)
+        && context.state.bytes > MAX_STATE_BYTES
+    {
         // The next cleanup removes groups without offsets and members, and makes room.
         ErrorCode::GROUP_MAX_SIZE_REACHED
     } else if held_bytes(join) > MAX_MEMBER_BYTES {
@@ -58,24 +64,37 @@ pub(super) fn join(
     new_id: String,
 ) {
     let (config, now, group_id) = (&context.config.broker, context.now, join.group_id.clone());
-    let is_stored = context.state.groups.get(&group_id).is_some_and(|group| group.consumer.is_none());
-    if !join.member_id.is_empty() && !is_stored && !context.transient.classic.contains_key(&group_id) {
+    let is_stored =
+        context.state.groups.get(&group_id).is_some_and(|group| group.consumer.is_none());
+    if !join.member_id.is_empty()
+        && !is_stored
+        && !context.transient.classic.contains_key(&group_id)
+    {
         return context.respond(to, Err(ErrorCode::UNKNOWN_MEMBER_ID));
     }
     let (group, instance_id) = (group_of(context, &group_id), join.instance_id.clone());
     group.handle_join(to, join, new_id.clone(), config, now);
-    if let Some(instance_id) = instance_id.filter(|instance| group.has_unwritten_id(instance, &new_id)) {
+    if let Some(instance_id) =
+        instance_id.filter(|instance| group.has_unwritten_id(instance, &new_id))
+    {
         write_member_id(context, &group_id, &instance_id, new_id);
     }
     complete_operation(context, &group_id);
 }
 
-/// Puts the new id of a static member that returns during a rebalance into the group's last record. Otherwise the next coordinator
-/// would load the old id, and fence the member permanently.
-fn write_member_id(context: &mut GroupContext<'_>, group_id: &str, instance_id: &str, new_id: String) {
+/// Puts the new id of a static member that returns during a rebalance into the group's last record.
+/// Otherwise the next coordinator would load the old id, and fence the member permanently.
+fn write_member_id(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    instance_id: &str,
+    new_id: String,
+) {
     let Some(mut record) = context.state.classic(group_id).cloned() else { return };
-    let member =
-        record.members.iter_mut().find(|member| member.group_instance_id.as_deref() == Some(instance_id));
+    let member = record
+        .members
+        .iter_mut()
+        .find(|member| member.group_instance_id.as_deref() == Some(instance_id));
     let Some(member) = member else { return };
     if record.leader.as_ref() == Some(&member.member_id) {
         record.leader = Some(new_id.clone());
@@ -123,7 +142,8 @@ pub(super) fn leave(
         Some(group) => leaving.iter().map(|leaving| group.handle_leave(leaving, now)).collect(),
         None => leaving.iter().map(|_| Err(ErrorCode::UNKNOWN_MEMBER_ID)).collect(),
     };
-    // A group whose only member leaves before it has joined is not in the log yet. It remains as an empty group.
+    // A group whose only member leaves before it has joined is not in the log yet. It remains as an
+    // empty group.
     if !context.state.groups.contains_key(group_id)
         && context
             .transient
@@ -141,7 +161,8 @@ pub(super) fn leave(
 /// Checks that the sender may commit offsets now.
 ///
 /// # Errors
-/// GROUP_ID_NOT_FOUND for a member of a group that does not exist, or ILLEGAL_GENERATION if its version lacks that error.
+/// GROUP_ID_NOT_FOUND for a member of a group that does not exist, or ILLEGAL_GENERATION if its
+/// version lacks that error.
 pub(super) fn check_commit(
     context: &mut GroupContext<'_>,
     committer: &MemberInGeneration,
@@ -150,7 +171,9 @@ pub(super) fn check_commit(
         Some(group) => group.check_commit(committer, context.now),
         // A consumer that assigns partitions to itself can commit before the group exists.
         None if committer.generation < 0 => Ok(()),
-        None if context.state.groups.contains_key(&committer.group_id) => Err(ErrorCode::UNKNOWN_MEMBER_ID),
+        None if context.state.groups.contains_key(&committer.group_id) => {
+            Err(ErrorCode::UNKNOWN_MEMBER_ID)
+        }
         None if committer.supports_member_epochs => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None => Err(ErrorCode::ILLEGAL_GENERATION),
     }
@@ -172,7 +195,8 @@ pub(super) fn restore(context: &mut GroupContext<'_>, group_id: &str) {
     complete_operation(context, group_id);
 }
 
-/// Removes a group whose id belongs to a consumer group, and answers its waiting requests with `error`.
+/// Removes a group whose id belongs to a consumer group, and answers its waiting requests with
+/// `error`.
 pub(super) fn dissolve(context: &mut GroupContext<'_>, group_id: &str, error: ErrorCode) {
     if let Some(group) = context.transient.classic.remove(group_id) {
         send_responses(context, group.fail_requests(error));
@@ -188,10 +212,13 @@ pub(super) fn handle_timeout(context: &mut GroupContext<'_>, group_id: &str) {
     }
 }
 
-/// Schedules the removal of silent members, because the memory for members is full. It checks all groups, so it runs
-/// at most once per [`SILENT_CHECK_INTERVAL`].
+/// Schedules the removal of silent members, because the memory for members is full. It checks all
+/// groups, so it runs at most once per [`SILENT_CHECK_INTERVAL`].
 fn schedule_silent_member_removal(context: &mut GroupContext<'_>) {
-    let at = context.transient.silent_removed_at.map_or(context.now, |last| last + SILENT_CHECK_INTERVAL);
+    let at = context
+        .transient
+        .silent_removed_at
+        .map_or(context.now, |last| last + SILENT_CHECK_INTERVAL);
     context.set_timer(GroupTimer::SilentMembers, at.max(context.now));
 }
 
@@ -212,14 +239,16 @@ pub(super) fn remove_silent_members(context: &mut GroupContext<'_>) {
 
 fn group_of<'a>(context: &'a mut GroupContext<'_>, group_id: &str) -> &'a mut ClassicGroup {
     let (state, memory, now) = (context.state, &context.transient.memory, context.now);
-    context.transient.classic.entry(group_id.to_owned()).or_insert_with(|| match state.classic(group_id) {
-        Some(record) => ClassicGroup::loaded(group_id, record, memory, now),
-        None => ClassicGroup::new(group_id, memory),
+    context.transient.classic.entry(group_id.to_owned()).or_insert_with(|| {
+        match state.classic(group_id) {
+            Some(record) => ClassicGroup::loaded(group_id, record, memory, now),
+            None => ClassicGroup::new(group_id, memory),
+        }
     })
 }
 
-/// Completes an operation on a group: writes the group's record if it has changed, sends the responses, and sets
-/// the timer.
+/// Completes an operation on a group: writes the group's record if it has changed, sends the
+/// responses, and sets the timer.
 fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
     let Some(group) = context.transient.classic.get_mut(group_id) else { return };
     let (responses, pending_write, next) =
@@ -229,8 +258,9 @@ fn complete_operation(context: &mut GroupContext<'_>, group_id: &str) {
         let record = group.record(context.now_ms);
         context.write(GroupRecord::classic(group_id, Some(record)));
         let group_id = group_id.to_owned();
-        context
-            .after_write(move |context, outcome| complete_write(context, &group_id, pending_write, outcome));
+        context.after_write(move |context, outcome| {
+            complete_write(context, &group_id, pending_write, outcome)
+        });
     } else if is_unused && !has_members_in_log(context, group_id) {
         context.transient.classic.remove(group_id);
     }

@@ -1,4 +1,5 @@
-//! The subscriptions and assignments that consumers embed in the classic protocol (Kafka: `ConsumerProtocol`).
+//! The subscriptions and assignments that consumers embed in the classic protocol (Kafka:
+//! `ConsumerProtocol`).
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,8 @@ pub(crate) fn decode_embedded<M: Message>(bytes: &Bytes) -> Option<M> {
     M::decode(&mut decoder, version.min(M::VERSIONS.max)).ok()
 }
 
-/// Reads the topics of a subscription. Like Kafka, it reads only the fields of version 0: some clients label those with a later version.
+/// Reads the topics of a subscription. Like Kafka, it reads only the fields of version 0: some
+/// clients label those with a later version.
 pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
     let mut decoder = Decoder::new(subscription.clone());
     decoder.i16("version").ok()?;
@@ -25,7 +27,9 @@ pub(super) fn decode_topics(subscription: &Bytes) -> Option<Vec<String>> {
 }
 
 /// Returns the topics of all these subscriptions; None if one is malformed.
-pub(super) fn topics_of<'a>(subscriptions: impl Iterator<Item = &'a Bytes>) -> Option<BTreeSet<String>> {
+pub(super) fn topics_of<'a>(
+    subscriptions: impl Iterator<Item = &'a Bytes>,
+) -> Option<BTreeSet<String>> {
     let mut topics = BTreeSet::new();
     for subscription in subscriptions {
         topics.extend(decode_topics(subscription)?);

@@ -22,7 +22,8 @@ pub(crate) struct GroupTransient {
     pub(super) classic: HashMap<String, ClassicGroup>,
     /// The consumer groups and share groups that have members.
     pub(super) consumer: HashMap<String, ConsumerGroupSessions>,
-    /// The share groups for which a `ShareStateChange` is running, with the time after which it counts as lost.
+    /// The share groups for which a `ShareStateChange` is running, with the time after which it
+    /// counts as lost.
     pub(super) share_changes: HashMap<String, Instant>,
     pub(super) memory: GroupMemory,
     /// When silent members were last removed.
@@ -54,10 +55,10 @@ pub(crate) enum GroupTimer {
 /// What a cleanup removes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cleanup {
-    /// Offsets of deleted topics. It runs at once, because a topic that is recreated must not inherit
-    /// them.
+    /// Offsets of deleted topics. It runs at once, because a topic that is recreated must not
+    /// inherit them.
     DeletedTopics,
-    /// Expired offsets, and groups without offsets and members. It first runs one interval after loading, so that members
-    /// can reconnect before.
+    /// Expired offsets, and groups without offsets and members. It first runs one interval after
+    /// loading, so that members can reconnect before.
     Expiry,
 }

@@ -6,21 +6,24 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_describe_response::DescribedGroup;
 use milena_protocol::messages::{ConsumerGroupHeartbeatResponse, OffsetCommitValue};
 
-use super::classic::{JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult};
+use super::classic::{
+    JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
+};
 use super::consumer_membership::{self, ConsumerHeartbeat};
 use super::context::{GroupContext, GroupShard};
 use super::description::{GroupDescription, GroupListing};
 use super::offsets::{self, FetchedOffsets, TopicPartitions};
 use super::{listing, membership};
 use crate::coordinator::runtime::{
-    CoordinatorRuntime, OperationKey, PendingResponse, Responder, RuntimeDeps, TransactionalWrite, TxnMarker,
+    CoordinatorRuntime, OperationKey, PendingResponse, Responder, RuntimeDeps, TransactionalWrite,
+    TxnMarker,
 };
 use crate::tasks::random_uuid;
 
 /// Coordinates the groups whose partition of `__consumer_offsets` this broker leads.
 ///
-/// Awaiting a method queues the request; the returned [`PendingResponse`] gives the response later. So the requests
-/// of one connection stay in order.
+/// Awaiting a method queues the request; the returned [`PendingResponse`] gives the response later.
+/// So the requests of one connection stay in order.
 #[derive(Debug)]
 pub(crate) struct GroupCoordinator {
     runtime: CoordinatorRuntime<GroupShard>,
@@ -35,8 +38,9 @@ impl GroupCoordinator {
         &self.runtime
     }
 
-    /// Queues an operation, unless its group id is empty. Old consumers commit with that id by default, so Kafka lets them commit and
-    /// fetch offsets, and lets tools describe and delete that group. It can have no members.
+    /// Queues an operation, unless its group id is empty. Old consumers commit with that id by
+    /// default, so Kafka lets them commit and fetch offsets, and lets tools describe and delete
+    /// that group. It can have no members.
     async fn submit_to_named_group<T: Send + 'static>(
         &self,
         key: OperationKey,
@@ -48,24 +52,29 @@ impl GroupCoordinator {
         self.runtime.submit_by_key(key, operation).await
     }
 
-    /// Joins a group. The response comes when the generation begins, at the latest after the longest rebalance timeout
-    /// of the members.
+    /// Joins a group. The response comes when the generation begins, at the latest after the
+    /// longest rebalance timeout of the members.
     pub(crate) async fn join(&self, join: JoinGroup) -> PendingResponse<JoinResult> {
         let prefix = join.instance_id.as_ref().unwrap_or(&join.client_id);
         let new_id = format!("{prefix}-{}", random_uuid());
         let key = OperationKey::Exclusive(join.group_id.clone());
-        self.submit_to_named_group(key, |context, to| membership::join(context, to, join, new_id)).await
+        self.submit_to_named_group(key, |context, to| membership::join(context, to, join, new_id))
+            .await
     }
 
     /// Fetches a member's assignment. The response comes when the leader has sent the assignments.
     pub(crate) async fn sync(&self, sync: SyncGroup) -> PendingResponse<SyncResult> {
         let key = OperationKey::Exclusive(sync.group_id.clone());
-        self.submit_to_named_group(key, move |context, to| membership::sync(context, to, &sync)).await
+        self.submit_to_named_group(key, move |context, to| membership::sync(context, to, &sync))
+            .await
     }
 
     pub(crate) async fn heartbeat(&self, member: MemberInGeneration) -> PendingResponse<()> {
         let key = OperationKey::Shared(member.group_id.clone());
-        self.submit_to_named_group(key, move |context, to| membership::heartbeat(context, to, &member)).await
+        self.submit_to_named_group(key, move |context, to| {
+            membership::heartbeat(context, to, &member)
+        })
+        .await
     }
 
     /// Removes members from a group. The response has one result for each member.
@@ -87,14 +96,21 @@ impl GroupCoordinator {
     ) -> PendingResponse<ConsumerGroupHeartbeatResponse> {
         let key = OperationKey::Exclusive(heartbeat.request.group_id.clone());
         self.runtime
-            .submit_by_key(key, move |context, to| consumer_membership::heartbeat(context, to, &heartbeat))
+            .submit_by_key(key, move |context, to| {
+                consumer_membership::heartbeat(context, to, &heartbeat)
+            })
             .await
     }
 
-    pub(crate) async fn describe_consumer_group(&self, group_id: String) -> PendingResponse<DescribedGroup> {
+    pub(crate) async fn describe_consumer_group(
+        &self,
+        group_id: String,
+    ) -> PendingResponse<DescribedGroup> {
         let key = OperationKey::Shared(group_id.clone());
-        self.submit_to_named_group(key, |context, to| consumer_membership::describe(context, to, group_id))
-            .await
+        self.submit_to_named_group(key, |context, to| {
+            consumer_membership::describe(context, to, group_id)
+        })
+        .await
     }
 
     /// Runs an operation of `share_members` or `share_state`.
@@ -128,8 +144,13 @@ impl GroupCoordinator {
             .await
     }
 
-    /// Writes a marker to a partition of `__consumer_offsets`, which commits or discards the offsets of its transaction.
-    pub(crate) async fn write_marker(&self, partition: i32, marker: TxnMarker) -> PendingResponse<()> {
+    /// Writes a marker to a partition of `__consumer_offsets`, which commits or discards the
+    /// offsets of its transaction.
+    pub(crate) async fn write_marker(
+        &self,
+        partition: i32,
+        marker: TxnMarker,
+    ) -> PendingResponse<()> {
         self.runtime
             .submit(partition, OperationKey::All, move |context, to| {
                 offsets::write_marker(context, to, marker);
@@ -137,7 +158,8 @@ impl GroupCoordinator {
             .await
     }
 
-    /// Fetches the committed offsets for `topics`, or all of them if it is `None`. `member` is the sender's member id and epoch.
+    /// Fetches the committed offsets for `topics`, or all of them if it is `None`. `member` is the
+    /// sender's member id and epoch.
     pub(crate) async fn offsets(
         &self,
         group_id: String,
@@ -174,15 +196,21 @@ impl GroupCoordinator {
     }
 
     /// Describes a classic group. The response is None when there is none with this id.
-    pub(crate) async fn describe(&self, group_id: String) -> PendingResponse<Option<GroupDescription>> {
+    pub(crate) async fn describe(
+        &self,
+        group_id: String,
+    ) -> PendingResponse<Option<GroupDescription>> {
         let key = OperationKey::Shared(group_id.clone());
-        self.runtime.submit_by_key(key, move |context, to| listing::describe(context, to, &group_id)).await
+        self.runtime
+            .submit_by_key(key, move |context, to| listing::describe(context, to, &group_id))
+            .await
     }
 
     /// Lists the groups that this broker coordinates.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS while a partition of `__consumer_offsets` is still being loaded.
+    /// COORDINATOR_LOAD_IN_PROGRESS while a partition of `__consumer_offsets` is still being
+    /// loaded.
     pub(crate) async fn list(&self) -> Result<Vec<GroupListing>, ErrorCode> {
         self.runtime.collect(listing::list).await
     }

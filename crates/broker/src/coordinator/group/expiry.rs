@@ -1,7 +1,9 @@
-//! Periodic cleanup: removes offsets of deleted topics, offsets older than offsets.retention.minutes, and groups
-//! without offsets and members (Kafka: `cleanupGroupMetadata`).
+//! Periodic cleanup: removes offsets of deleted topics, offsets older than
+//! offsets.retention.minutes, and groups without offsets and members (Kafka:
+//! `cleanupGroupMetadata`).
 //!
-//! One operation checks at most [`GROUPS_AT_ONCE`] groups, so that a cleanup does not delay requests.
+//! One operation checks at most [`GROUPS_AT_ONCE`] groups, so that a cleanup does not delay
+//! requests.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -71,7 +73,8 @@ fn lost_offsets(
     group: &GroupState,
 ) -> Vec<GroupRecord> {
     let is_live = context.transient.classic.contains_key(group_id) || group.has_consumer_members();
-    let retention_ms = i64::try_from(context.config.broker.offsets_retention.as_millis()).unwrap_or(i64::MAX);
+    let retention_ms =
+        i64::try_from(context.config.broker.offsets_retention.as_millis()).unwrap_or(i64::MAX);
     let retention = match cleanup {
         Cleanup::DeletedTopics => Retention::Never,
         Cleanup::Expiry => Retention::of(group, is_live),
@@ -80,8 +83,8 @@ fn lost_offsets(
     let (mut records, mut stays) = (Vec::new(), !pending.is_empty());
     for (topic, partitions) in &group.offsets {
         for (partition, offset) in partitions {
-            // Skip an offset that a transaction is about to commit. A record for this partition would replace the offset of the open
-            // transaction.
+            // Skip an offset that a transaction is about to commit. A record for this partition
+            // would replace the offset of the open transaction.
             if !pending.is_empty() && pending.contains(&(topic.clone(), *partition)) {
                 continue;
             }
@@ -100,8 +103,9 @@ fn lost_offsets(
                 && offset.expire_timestamp < 0
                 && let Some(existing) = context.cluster.topics.get(topic)
             {
-                // An earlier version wrote this offset without a topic id. Add the id, so that a later topic
-                // of the same name does not inherit the offset. The record of an offset with an expiry time has no room for an id.
+                // An earlier version wrote this offset without a topic id. Add the id, so that a
+                // later topic of the same name does not inherit the offset. The record of an offset
+                // with an expiry time has no room for an id.
                 let offset = OffsetCommitValue { topic_id: existing.id, ..offset.clone() };
                 records.push(GroupRecord::Offset(key(), Some(offset)));
             }
@@ -116,7 +120,11 @@ fn lost_offsets(
 }
 
 /// Whether the offset's topic still exists. A new topic with the same name is another topic.
-pub(super) fn is_of_existing_topic(cluster: &ClusterState, topic: &str, offset: &OffsetCommitValue) -> bool {
+pub(super) fn is_of_existing_topic(
+    cluster: &ClusterState,
+    topic: &str,
+    offset: &OffsetCommitValue,
+) -> bool {
     let topic = cluster.topics.get(topic);
     topic.is_some_and(|topic| offset.topic_id.is_zero() || offset.topic_id == topic.id)
 }
@@ -125,12 +133,13 @@ pub(super) fn is_of_existing_topic(cluster: &ClusterState, topic: &str, offset: 
 enum Retention {
     /// Offsets do not expire, because members of the group may still use them.
     Never,
-    /// Retention starts when the last member left, which is given in milliseconds since the epoch. A later commit restarts it, unlike in
-    /// Kafka.
+    /// Retention starts when the last member left, which is given in milliseconds since the epoch.
+    /// A later commit restarts it, unlike in Kafka.
     Since(i64),
     /// Retention starts when each offset is committed.
     FromCommit,
-    /// Retention starts when each offset is committed. Offsets of topics to which members subscribe do not expire.
+    /// Retention starts when each offset is committed. Offsets of topics to which members subscribe
+    /// do not expire.
     FromCommitUnless(BTreeSet<String>),
 }
 
@@ -144,13 +153,21 @@ impl Retention {
             None => Self::FromCommit,
             Some(group) if group.members.is_empty() && has_members => Self::Never,
             // The first versions of the record have no timestamp.
-            Some(group) if group.members.is_empty() && group.current_state_timestamp < 0 => Self::FromCommit,
+            Some(group) if group.members.is_empty() && group.current_state_timestamp < 0 => {
+                Self::FromCommit
+            }
             Some(group) if group.members.is_empty() => Self::Since(group.current_state_timestamp),
             Some(group) => subscribed_topics(group).map_or(Self::Never, Self::FromCommitUnless),
         }
     }
 
-    fn is_over(&self, topic: &str, offset: &OffsetCommitValue, retention_ms: i64, now_ms: i64) -> bool {
+    fn is_over(
+        &self,
+        topic: &str,
+        offset: &OffsetCommitValue,
+        retention_ms: i64,
+        now_ms: i64,
+    ) -> bool {
         let since = match self {
             Self::Never => return false,
             Self::FromCommitUnless(subscribed) if subscribed.contains(topic) => return false,
@@ -164,7 +181,8 @@ impl Retention {
     }
 }
 
-/// Returns the topics to which members subscribe; None when the broker cannot read the subscriptions.
+/// Returns the topics to which members subscribe; None when the broker cannot read the
+/// subscriptions.
 fn subscribed_topics(group: &GroupMetadataValue) -> Option<BTreeSet<String>> {
     if group.protocol_type != CONSUMER_PROTOCOL_TYPE {
         return None;

@@ -14,14 +14,20 @@ const SHARE: &str = "share";
 
 /// Lists all groups of this partition, those without members too.
 pub(super) fn list(context: &mut GroupContext<'_>, to: Responder<Vec<GroupListing>>) {
-    let stored = context.state.groups.iter().filter(|(id, _)| !context.transient.classic.contains_key(*id));
+    let stored =
+        context.state.groups.iter().filter(|(id, _)| !context.transient.classic.contains_key(*id));
     let stored = stored.map(|(id, group)| {
         let (group_type, state) = match (&group.consumer, &group.share) {
             (Some(group), _) => (CONSUMER, group.state_name()),
             (_, Some(group)) => (SHARE, group.state_name()),
             _ => (CLASSIC, EMPTY),
         };
-        GroupListing { group_id: id.clone(), group_type, state, protocol_type: protocol_type(group) }
+        GroupListing {
+            group_id: id.clone(),
+            group_type,
+            state,
+            protocol_type: protocol_type(group),
+        }
     });
     let live_classic = context.transient.classic.iter().map(|(id, group)| GroupListing {
         group_id: id.clone(),

@@ -1,8 +1,11 @@
-//! Passes the requests of classic members to their group, which is a classic group or a consumer group.
+//! Passes the requests of classic members to their group, which is a classic group or a consumer
+//! group.
 
 use milena_protocol::ErrorCode;
 
-use super::classic::{JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult};
+use super::classic::{
+    JoinGroup, JoinResult, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
+};
 use super::classic_membership;
 use super::consumer_membership::{classic_members, replace_empty_group};
 use super::context::GroupContext;
@@ -42,7 +45,11 @@ pub(super) fn sync(context: &mut GroupContext<'_>, to: Responder<SyncResult>, sy
     context.respond(to, response);
 }
 
-pub(super) fn heartbeat(context: &mut GroupContext<'_>, to: Responder<()>, member: &MemberInGeneration) {
+pub(super) fn heartbeat(
+    context: &mut GroupContext<'_>,
+    to: Responder<()>,
+    member: &MemberInGeneration,
+) {
     let response = match context.transient.classic.get_mut(&member.group_id) {
         // The group's timer is not moved: when it fires, it finds the new deadline.
         Some(group) => group.handle_heartbeat(member, context.now),

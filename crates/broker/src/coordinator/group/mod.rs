@@ -1,11 +1,14 @@
-//! The group coordinator: consumer groups and the offsets that they commit (Kafka: `GroupCoordinatorShard`).
+//! The group coordinator: consumer groups and the offsets that they commit (Kafka:
+//! `GroupCoordinatorShard`).
 //!
-//! The hash of its id gives a group a partition of the topic `__consumer_offsets`; the leader of that partition coordinates the
-//! group. Members, generations and offsets are in the partition's log, so that the next coordinator can continue with them. The
-//! records have Kafka's format, so Kafka's tools can read them.
+//! The hash of its id gives a group a partition of the topic `__consumer_offsets`; the leader of
+//! that partition coordinates the group. Members, generations and offsets are in the partition's
+//! log, so that the next coordinator can continue with them. The records have Kafka's format, so
+//! Kafka's tools can read them.
 //!
-//! Start with [`GroupCoordinator`], which passes each request to an operation of a shard. The folders `classic`, `consumer` and `share`
-//! have the state of each type of group. `classic_membership` and `consumer_membership` have the operations on their members.
+//! Start with [`GroupCoordinator`], which passes each request to an operation of a shard. The
+//! folders `classic`, `consumer` and `share` have the state of each type of group.
+//! `classic_membership` and `consumer_membership` have the operations on their members.
 
 mod classic;
 mod classic_membership;

@@ -24,7 +24,8 @@ pub(crate) type TopicPartitions = Vec<(String, Vec<i32>)>;
 #[derive(Debug)]
 pub(crate) struct FetchedOffsets {
     pub(crate) committed: GroupOffsets,
-    /// The topics that these names mean for the coordinator. A deleted topic is missing, even if the MetadataCache still has it.
+    /// The topics that these names mean for the coordinator. A deleted topic is missing, even if
+    /// the MetadataCache still has it.
     pub(crate) topic_ids: BTreeMap<String, Uuid>,
     /// The topics and partitions that have offsets in open transactions.
     pub(crate) unstable: BTreeSet<(String, i32)>,
@@ -39,32 +40,40 @@ pub(super) fn commit(
     transaction: Option<TransactionalWrite>,
 ) {
     let group = &committer.group_id;
-    // An offset with larger metadata counts as new. Otherwise a client could use 20 times the memory limit by replacing offsets.
+    // An offset with larger metadata counts as new. Otherwise a client could use 20 times the
+    // memory limit by replacing offsets.
     let is_new = |(topic, partition, offset): &&(String, i32, OffsetCommitValue)| {
         let before = context.state.offset(group, topic, *partition);
-        before.is_none_or(|before| offset.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES))
+        before.is_none_or(|before| {
+            offset.metadata.len() > before.metadata.len().max(SMALL_METADATA_BYTES)
+        })
     };
-    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new groups cannot stop a running application.
-    let reserve = if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };
+    // A transaction needs memory even to replace existing offsets. It gets a reserve, so that new
+    // groups cannot stop a running application.
+    let reserve =
+        if offsets.iter().any(|offset| is_new(&offset)) { 0 } else { MAX_STATE_BYTES / 4 };
     let added = offsets.iter().filter(|offset| transaction.is_some() || is_new(offset));
-    let new_bytes: usize = added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
+    let new_bytes: usize =
+        added.map(|(topic, _, offset)| new_offset_bytes(group, topic, offset)).sum();
     let is_full = new_bytes > 0 && context.state.bytes + new_bytes > MAX_STATE_BYTES + reserve;
     let has_no_epoch = match context.state.consumer(group) {
         Some(_) => committer.generation == -1,
         None => committer.generation < 0,
     };
-    let has_no_member = has_no_epoch && committer.member_id.is_empty() && committer.instance_id.is_none();
+    let has_no_member =
+        has_no_epoch && committer.member_id.is_empty() && committer.instance_id.is_none();
     let checked = match context.state.consumer(group) {
         None if context.state.share(group).is_some() => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         // Producers from before KIP-447 send only the group id, so there is no member to check.
         _ if transaction.is_some() && has_no_member => Ok(()),
         Some(group) => {
-            let partitions = offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
+            let partitions =
+                offsets.iter().map(|(_, partition, offset)| (offset.topic_id, *partition));
             consumer_membership::check_commit(group, committer, partitions)
         }
         None => match classic_membership::check_commit(context, committer) {
-            // A transactional commit is safe during a rebalance, because the next owner of the partitions waits for the end of the
-            // transaction.
+            // A transactional commit is safe during a rebalance, because the next owner of the
+            // partitions waits for the end of the transaction.
             Err(ErrorCode::REBALANCE_IN_PROGRESS) if transaction.is_some() => Ok(()),
             checked => checked,
         },
@@ -75,7 +84,8 @@ pub(super) fn commit(
     }
     if checked.is_ok() {
         for (topic, partition, offset) in offsets {
-            // If the topic was deleted since the request was checked, the commit counts as earlier than that deletion.
+            // If the topic was deleted since the request was checked, the commit counts as earlier
+            // than that deletion.
             if is_of_existing_topic(context.cluster, &topic, &offset) {
                 let key = OffsetCommitKey { group: group.clone(), topic, partition };
                 context.write(GroupRecord::Offset(key, Some(offset)));
@@ -96,8 +106,9 @@ pub(super) fn write_marker(context: &mut GroupContext<'_>, to: Responder<()>, ma
     context.respond(to, Ok(()));
 }
 
-/// Fetches the committed offsets for `topics`, or all of them if it is `None`. The response leaves out partitions without an offset.
-/// `member` is the id and epoch of the sender, if it is a member of a consumer group.
+/// Fetches the committed offsets for `topics`, or all of them if it is `None`. The response leaves
+/// out partitions without an offset. `member` is the id and epoch of the sender, if it is a member
+/// of a consumer group.
 pub(super) fn fetch(
     context: &mut GroupContext<'_>,
     to: Responder<FetchedOffsets>,
@@ -128,18 +139,22 @@ pub(super) fn fetch(
             }
         }
         None => {
-            for (topic, partitions) in state.groups.get(group_id).iter().flat_map(|group| &group.offsets) {
+            for (topic, partitions) in
+                state.groups.get(group_id).iter().flat_map(|group| &group.offsets)
+            {
                 partitions.iter().for_each(|(partition, offset)| add(topic, *partition, offset));
             }
         }
     }
     let names = topics.into_iter().flatten().map(|(topic, _)| topic).chain(found.keys());
-    let topic_ids = names.filter_map(|name| Some((name.clone(), cluster.topics.get(name)?.id))).collect();
+    let topic_ids =
+        names.filter_map(|name| Some((name.clone(), cluster.topics.get(name)?.id))).collect();
     let unstable = state.pending.partitions(group_id);
     context.respond(to, Ok(FetchedOffsets { committed: found, topic_ids, unstable }));
 }
 
-/// Deletes offsets of a group. The response has a result for each topic: an error if members subscribe to it.
+/// Deletes offsets of a group. The response has a result for each topic: an error if members
+/// subscribe to it.
 pub(super) fn delete_offsets(
     context: &mut GroupContext<'_>,
     to: Responder<BTreeMap<String, ErrorCode>>,
@@ -147,7 +162,8 @@ pub(super) fn delete_offsets(
     topics: TopicPartitions,
 ) {
     let group = context.state.groups.get(group_id).filter(|group| group.share.is_none());
-    // Look in memory too, because the log has the members of a classic group only after their SyncGroup.
+    // Look in memory too, because the log has the members of a classic group only after their
+    // SyncGroup.
     let classic = context.transient.classic.get(group_id);
     if group.is_none() && classic.is_none() {
         return context.respond(to, Err(ErrorCode::GROUP_ID_NOT_FOUND));
@@ -174,7 +190,8 @@ pub(super) fn delete_offsets(
             if context.state.offset(group_id, &topic, partition).is_some()
                 || pending.contains(&(topic.clone(), partition))
             {
-                let key = OffsetCommitKey { group: group_id.to_owned(), topic: topic.clone(), partition };
+                let key =
+                    OffsetCommitKey { group: group_id.to_owned(), topic: topic.clone(), partition };
                 context.write(GroupRecord::Offset(key, None));
             }
         }
@@ -190,7 +207,9 @@ pub(super) fn delete_offsets(
 /// Deletes a group that has no members, with its offsets. A share group is not found.
 pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, group_id: &str) {
     let known = context.state.groups.get(group_id).filter(|group| group.share.is_none());
-    if context.transient.has_members(group_id) || known.is_some_and(GroupState::has_consumer_members) {
+    if context.transient.has_members(group_id)
+        || known.is_some_and(GroupState::has_consumer_members)
+    {
         return context.respond(to, Err(ErrorCode::NON_EMPTY_GROUP));
     }
     let Some(group) = known else {
@@ -208,7 +227,8 @@ pub(super) fn delete_group(context: &mut GroupContext<'_>, to: Responder<()>, gr
             None,
         ));
     }
-    // These records must be the last: if a crash loses some of the tombstones, the group still exists and can be deleted again.
+    // These records must be the last: if a crash loses some of the tombstones, the group still
+    // exists and can be deleted again.
     group.tombstones(group_id).for_each(|record| context.write(record));
     context.allow_several_batches();
     let deleted = group_id.to_owned();

@@ -6,8 +6,8 @@ use milena_protocol::messages::{
     ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue,
     ConsumerGroupMemberMetadataKey, ConsumerGroupMetadataKey, ConsumerGroupPartitionMetadataKey,
     ConsumerGroupRegularExpressionKey, ConsumerGroupTargetAssignmentMemberKey,
-    ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataKey, GroupMetadataKey,
-    GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
+    ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataKey,
+    GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey};
 
@@ -62,9 +62,10 @@ impl CoordinatorRecord for GroupRecord {
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
         let mut key = Decoder::new(key);
         Ok(match key.i16("record type")? {
-            LEGACY_OFFSET_TYPE | OffsetCommitKey::RECORD_TYPE => {
-                Some(Self::Offset(OffsetCommitKey::decode(&mut key, KEY_VERSION)?, decode_value(value)?))
-            }
+            LEGACY_OFFSET_TYPE | OffsetCommitKey::RECORD_TYPE => Some(Self::Offset(
+                OffsetCommitKey::decode(&mut key, KEY_VERSION)?,
+                decode_value(value)?,
+            )),
             GroupMetadataKey::RECORD_TYPE => {
                 let key = GroupMetadataKey::decode(&mut key, KEY_VERSION)?;
                 let mut value: Option<GroupMetadataValue> = decode_value(value)?;
@@ -83,7 +84,10 @@ impl CoordinatorRecord for GroupRecord {
     }
 }
 
-fn encode_consumer(group_id: String, record: &ConsumerGroupRecord) -> Result<EncodedRecord, EncodeError> {
+fn encode_consumer(
+    group_id: String,
+    record: &ConsumerGroupRecord,
+) -> Result<EncodedRecord, EncodeError> {
     let version = CONSUMER_VERSION;
     match record {
         ConsumerGroupRecord::Epoch(value) => {
@@ -102,8 +106,8 @@ fn encode_consumer(group_id: String, record: &ConsumerGroupRecord) -> Result<Enc
         ConsumerGroupRecord::Target(id, target) => {
             let key = ConsumerGroupTargetAssignmentMemberKey { group_id, member_id: id.clone() };
             let value = target.as_ref().map(|target| {
-                let topics =
-                    by_topic(target).map(|(topic_id, partitions)| TopicPartition { topic_id, partitions });
+                let topics = by_topic(target)
+                    .map(|(topic_id, partitions)| TopicPartition { topic_id, partitions });
                 ConsumerGroupTargetAssignmentMemberValue { topic_partitions: topics.collect() }
             });
             encode(&key, value.as_ref(), version)
@@ -113,7 +117,8 @@ fn encode_consumer(group_id: String, record: &ConsumerGroupRecord) -> Result<Enc
             encode(&key, current.as_ref().map(Into::into).as_ref(), version)
         }
         ConsumerGroupRecord::Pattern(pattern, value) => {
-            let key = ConsumerGroupRegularExpressionKey { group_id, regular_expression: pattern.clone() };
+            let key =
+                ConsumerGroupRegularExpressionKey { group_id, regular_expression: pattern.clone() };
             encode(&key, value.as_ref(), version)
         }
     }
@@ -137,7 +142,8 @@ fn decode_consumer(
         ConsumerGroupMemberMetadataKey::RECORD_TYPE => {
             let key = ConsumerGroupMemberMetadataKey::decode(key, KEY_VERSION)?;
             // The protocols of a classic member stay slices of this copy.
-            let member: Option<ConsumerMember> = decode_value(value.as_deref().map(Bytes::copy_from_slice))?;
+            let member: Option<ConsumerMember> =
+                decode_value(value.as_deref().map(Bytes::copy_from_slice))?;
             (key.group_id, ConsumerGroupRecord::Member(key.member_id, member.map(Box::new)))
         }
         ConsumerGroupTargetAssignmentMetadataKey::RECORD_TYPE => {
@@ -146,10 +152,11 @@ fn decode_consumer(
         }
         ConsumerGroupTargetAssignmentMemberKey::RECORD_TYPE => {
             let key = ConsumerGroupTargetAssignmentMemberKey::decode(key, KEY_VERSION)?;
-            let target = decode_value(value)?.map(|value: ConsumerGroupTargetAssignmentMemberValue| {
-                let topics = value.topic_partitions.into_iter();
-                topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions)).collect()
-            });
+            let target =
+                decode_value(value)?.map(|value: ConsumerGroupTargetAssignmentMemberValue| {
+                    let topics = value.topic_partitions.into_iter();
+                    topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions)).collect()
+                });
             (key.group_id, ConsumerGroupRecord::Target(key.member_id, target))
         }
         ConsumerGroupCurrentMemberAssignmentKey::RECORD_TYPE => {
@@ -159,7 +166,10 @@ fn decode_consumer(
         }
         ConsumerGroupRegularExpressionKey::RECORD_TYPE => {
             let key = ConsumerGroupRegularExpressionKey::decode(key, KEY_VERSION)?;
-            (key.group_id, ConsumerGroupRecord::Pattern(key.regular_expression, decode_value(value)?))
+            (
+                key.group_id,
+                ConsumerGroupRecord::Pattern(key.regular_expression, decode_value(value)?),
+            )
         }
         _ => return Ok(None),
     };

@@ -10,8 +10,8 @@ use super::consumer::ConsumerGroup;
 use super::records::GroupRecord;
 use super::share::ShareGroup;
 
-/// The memory limit for the groups of one partition of `__consumer_offsets`. Above it, new groups and new offsets are refused. It
-/// is lower in tests. Kafka has no limit.
+/// The memory limit for the groups of one partition of `__consumer_offsets`. Above it, new groups
+/// and new offsets are refused. It is lower in tests. Kafka has no limit.
 pub(super) const MAX_STATE_BYTES: usize = if cfg!(test) { 16 << 20 } else { 256 << 20 };
 
 /// Estimated memory of an offset or a member, without its strings.
@@ -33,8 +33,8 @@ pub(crate) struct GroupShardState {
 /// A group: its last record, its offsets, or both.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct GroupState {
-    /// The record of a classic group. It is `None` for a group that never had members, because consumers that assign partitions to
-    /// themselves only commit offsets.
+    /// The record of a classic group. It is `None` for a group that never had members, because
+    /// consumers that assign partitions to themselves only commit offsets.
     pub(super) classic: Option<GroupMetadataValue>,
     /// A group is a classic group or a consumer group. One batch replaces one with the other.
     pub(super) consumer: Option<Box<ConsumerGroup>>,
@@ -48,10 +48,11 @@ impl GroupState {
         self.consumer.as_ref().is_some_and(|group| !group.members.is_empty())
     }
 
-    /// Returns the record of an empty group, if this group consists only of offsets. With it, the group outlasts the deletion of its
-    /// last offset until the next expiry, as in Kafka.
+    /// Returns the record of an empty group, if this group consists only of offsets. With it, the
+    /// group outlasts the deletion of its last offset until the next expiry, as in Kafka.
     pub(super) fn placeholder(&self, group_id: &str) -> Option<GroupRecord> {
-        let has_only_offsets = self.classic.is_none() && self.consumer.is_none() && self.share.is_none();
+        let has_only_offsets =
+            self.classic.is_none() && self.consumer.is_none() && self.share.is_none();
         let empty = GroupMetadataValue { protocol: None, leader: None, ..Default::default() };
         has_only_offsets.then(|| GroupRecord::classic(group_id, Some(empty)))
     }
@@ -85,7 +86,12 @@ impl GroupShardState {
         self.consumer(group_id).or_else(|| Some(&self.share(group_id)?.membership))
     }
 
-    pub(super) fn offset(&self, group_id: &str, topic: &str, partition: i32) -> Option<&OffsetCommitValue> {
+    pub(super) fn offset(
+        &self,
+        group_id: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<&OffsetCommitValue> {
         self.groups.get(group_id)?.offsets.get(topic)?.get(&partition)
     }
 
@@ -104,7 +110,8 @@ impl GroupShardState {
     ) {
         let bytes = |offset: &OffsetCommitValue| new_offset_bytes(&key.group, &key.topic, offset);
         self.bytes += bytes(&offset);
-        self.bytes -= self.pending.insert(producer_id, key.clone(), offset).as_ref().map_or(0, bytes);
+        self.bytes -=
+            self.pending.insert(producer_id, key.clone(), offset).as_ref().map_or(0, bytes);
     }
 
     pub(super) fn replay_marker(&mut self, producer_id: i64, commit: bool) {
@@ -238,7 +245,8 @@ fn classic_bytes(group: &GroupMetadataValue) -> usize {
 /// Group, topic and partition.
 type OffsetKey = (String, String, i32);
 
-/// The offsets of open transactions. Of all commits for a partition, the last one in the log wins, as it does in compaction.
+/// The offsets of open transactions. Of all commits for a partition, the last one in the log wins,
+/// as it does in compaction.
 ///
 /// Kafka: `pendingTransactionalOffsets`.
 #[derive(Debug, Default, PartialEq)]
@@ -282,7 +290,8 @@ impl PendingOffsets {
         }
     }
 
-    /// Removes the offsets of a transaction. Returns each with whether it is the committed offset now.
+    /// Removes the offsets of a transaction. Returns each with whether it is the committed offset
+    /// now.
     pub(super) fn complete(
         &mut self,
         producer_id: i64,
@@ -309,7 +318,10 @@ impl PendingOffsets {
 
     /// Returns the topics and partitions for which a group has offsets in open transactions.
     pub(super) fn partitions(&self, group_id: &str) -> BTreeSet<(String, i32)> {
-        let keys = self.commits.range((group_id.to_owned(), String::new(), i32::MIN)..).map(|(key, _)| key);
+        let keys = self
+            .commits
+            .range((group_id.to_owned(), String::new(), i32::MIN)..)
+            .map(|(key, _)| key);
         keys.take_while(|(group, ..)| group == group_id)
             .map(|(_, topic, partition)| (topic.clone(), *partition))
             .collect()

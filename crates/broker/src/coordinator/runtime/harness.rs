@@ -1,6 +1,7 @@
 //! [`ShardHarness`]: runs a shard in tests without a broker. The log is a vector.
 //!
-//! After every turn it checks that a replay of the log gives the same state, before and after compaction.
+//! After every turn it checks that a replay of the log gives the same state, before and after
+//! compaction.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -21,8 +22,8 @@ use crate::metadata_cache::SHARE_STATE_TOPIC;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The state is compared with the log after each of the first writes, and then after every hundredth: each comparison
-/// replays the whole log.
+/// The state is compared with the log after each of the first writes, and then after every
+/// hundredth: each comparison replays the whole log.
 const EACH_COMPARED: usize = 100;
 
 /// A shard, its log and its time.
@@ -38,7 +39,8 @@ pub(in crate::coordinator) struct ShardHarness<S: CoordinatorShard> {
     pub(in crate::coordinator) now: Instant,
     pub(in crate::coordinator) now_ms: i64,
     pub(in crate::coordinator) cluster: ClusterState,
-    /// The copy of `cluster` that the shard sees. As in the registry, it is replaced only when it changes.
+    /// The copy of `cluster` that the shard sees. As in the registry, it is replaced only when it
+    /// changes.
     shared_cluster: Arc<ClusterState>,
     pub(in crate::coordinator) racks: BTreeMap<i32, String>,
     pub(in crate::coordinator) config: S::Config,
@@ -219,7 +221,9 @@ where
             self.responses.add(&key, self.now + WRITE_TIMEOUT, responses);
         }
         let writes = self.log.len();
-        if writes > writes_before && (writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED)) {
+        if writes > writes_before
+            && (writes <= EACH_COMPARED || writes.is_multiple_of(EACH_COMPARED))
+        {
             assert_eq!(self.shard.state, self.replayed.state);
             assert_eq!(self.shard.state, self.compacted(false));
         } else if self.refuses_with.is_some() {
@@ -236,11 +240,13 @@ where
         self.log.push(batches);
     }
 
-    /// Returns the state that a compacted log gives, with or without its tombstones. Transactions and share state are not compacted.
+    /// Returns the state that a compacted log gives, with or without its tombstones. Transactions
+    /// and share state are not compacted.
     fn compacted(&self, without_tombstones: bool) -> S::State {
         let mut loading = Loading::<S>::default();
         let batches = || self.log.iter().cloned().flat_map(RecordBatches::new).map(Result::unwrap);
-        if S::TOPIC == SHARE_STATE_TOPIC || batches().any(|batch| batch.header().has_producer_id()) {
+        if S::TOPIC == SHARE_STATE_TOPIC || batches().any(|batch| batch.header().has_producer_id())
+        {
             batches().for_each(|batch| loading.replay(&batch).unwrap());
             return loading.state;
         }
@@ -257,7 +263,8 @@ where
             }
         }
         if !batch.is_empty() {
-            let batch = RecordBatches::new(batch.seal(Seal::default()).into()).next().unwrap().unwrap();
+            let batch =
+                RecordBatches::new(batch.seal(Seal::default()).into()).next().unwrap().unwrap();
             loading.replay(&batch).unwrap();
         }
         loading.state

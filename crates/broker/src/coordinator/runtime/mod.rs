@@ -1,17 +1,19 @@
 //! [`CoordinatorRuntime`]: runs the coordinators of an internal topic, one shard for each partition that this broker
 //! leads (Kafka: `CoordinatorRuntime`).
 //!
-//! **Decide, write, then change the state; answer when the write is replicated.** An operation reads the state and
-//! returns the records to write. When they are in the log, `replay` applies them to the state, as it does when the log
-//! is loaded. A refused write has not changed the state, so nothing has to be undone.
+//! **Decide, write, then change the state; answer when the write is replicated.** An operation
+//! reads the state and returns the records to write. When they are in the log, `replay` applies
+//! them to the state, as it does when the log is loaded. A refused write has not changed the state,
+//! so nothing has to be undone.
 //!
-//! Each partition has one task with one bounded queue. In a turn it runs up to [`MAX_OPERATIONS`] operations on the same state,
-//! writes their records together, and replays them. It sends a response when all records that the operation has read or written
-//! are replicated. Operations queue up during a write, so writes get larger with the load, without a linger time. Kafka applies
-//! records before it writes them, and needs versioned collections to revert them.
+//! Each partition has one task with one bounded queue. In a turn it runs up to [`MAX_OPERATIONS`]
+//! operations on the same state, writes their records together, and replays them. It sends a
+//! response when all records that the operation has read or written are replicated. Operations
+//! queue up during a write, so writes get larger with the load, without a linger time. Kafka
+//! applies records before it writes them, and needs versioned collections to revert them.
 //!
-//! Start with [`CoordinatorShard`], the logic of one topic. `turn` runs its operations without clock, lock or disk, and
-//! `partition_task` connects the turns to the log.
+//! Start with [`CoordinatorShard`], the logic of one topic. `turn` runs its operations without
+//! clock, lock or disk, and `partition_task` connects the turns to the log.
 
 #[cfg(test)]
 pub(super) mod harness;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use milena_protocol::records::{BatchHeader, EndTransactionMarker, RecordBatch, RecordBatches, RecordsError};
+use milena_protocol::records::{
+    BatchHeader, EndTransactionMarker, RecordBatch, RecordBatches, RecordsError,
+};
 use milena_protocol::{DecodeError, ErrorCode};
 use milena_storage::{AppendOrigin, StorageError, TransactionCheck};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
@@ -22,8 +24,8 @@ use crate::tasks::{Clock, TaskGate, blocking};
 
 /// Pause before a partition that could not be loaded is read again.
 const RELOAD_BACKOFF: Duration = Duration::from_secs(10);
-/// The largest write, unless segment.bytes is smaller. A larger one would delay the responses of its first
-/// operations.
+/// The largest write, unless segment.bytes is smaller. A larger one would delay the responses of
+/// its first operations.
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The errors with which the log refuses a write for the state of its producer.
@@ -55,8 +57,8 @@ impl LoadStatus {
 /// The task of one partition.
 pub(super) struct PartitionTask<S: CoordinatorShard> {
     pub(super) partition: Arc<Partition>,
-    /// The leader epoch in which this broker became the leader. Appends carry it, and the partition refuses
-    /// them after a change of the leader.
+    /// The leader epoch in which this broker became the leader. Appends carry it, and the partition
+    /// refuses them after a change of the leader.
     pub(super) led_since: i32,
     pub(super) deps: Arc<RuntimeDeps<S>>,
     pub(super) queue: mpsc::Receiver<Operation<S>>,
@@ -100,8 +102,12 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 self.write(&mut loaded, vec![decision]).await;
             }
             if operations.is_empty() {
-                let next =
-                    loaded.shard.next_timer().into_iter().chain(loaded.responses.next_deadline()).min();
+                let next = loaded
+                    .shard
+                    .next_timer()
+                    .into_iter()
+                    .chain(loaded.responses.next_deadline())
+                    .min();
                 tokio::select! {
                     biased;
                     _ = waiter.wait_for_changes(), if !loaded.responses.is_empty() => continue,
@@ -149,7 +155,8 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 Ok((Err(error), _)) => {
                     self.status.send_replace(LoadStatus::Failed);
                     let partition = self.partition.name();
-                    tracing::error!(%partition, %error, "cannot load the coordinator's partition; its groups or transactions are unavailable, and loading is retried");
+                    tracing::error!(%partition, %error, "cannot load the coordinator's partition; its groups or transactions are \
+                        unavailable, and loading is retried");
                     sleep(RELOAD_BACKOFF).await;
                 }
                 // The broker is shutting down, and aborts this task.
@@ -169,23 +176,27 @@ impl<S: CoordinatorShard> PartitionTask<S> {
         }
     }
 
-    /// Returns the high watermark, or −1 if this broker has lost the leader role since. A broker that became a follower may have
-    /// truncated the task's records. The high watermark then says nothing about them.
+    /// Returns the high watermark, or −1 if this broker has lost the leader role since. A broker
+    /// that became a follower may have truncated the task's records. The high watermark then says
+    /// nothing about them.
     fn current_high_watermark(&self) -> i64 {
         let high_watermark = self.partition.high_watermark();
         // Read after the high watermark: if the role is unchanged now, it was unchanged then.
         if self.partition.leads_since() == Some(self.led_since) { high_watermark } else { -1 }
     }
 
-    /// Writes the records of a turn, applies them to the state, and defers the responses until the records are
-    /// replicated.
+    /// Writes the records of a turn, applies them to the state, and defers the responses until the
+    /// records are replicated.
     async fn write(&self, loaded: &mut Loaded<S>, turn: Vec<Decision<S>>) {
         let mut turn = VecDeque::from(turn);
         while !turn.is_empty() {
             let (records, count) = next_write(&turn, loaded.max_write_bytes);
             let check = turn[0].transaction().and_then(TransactionalWrite::check);
-            let appended =
-                if records.is_empty() { Ok(None) } else { self.append(records, check).await.map(Some) };
+            let appended = if records.is_empty() {
+                Ok(None)
+            } else {
+                self.append(records, check).await.map(Some)
+            };
             let environment = self.environment();
             let deadline = environment.now + self.deps.write_timeout;
             loaded.responses.advance_high_watermark(self.current_high_watermark());
@@ -194,7 +205,8 @@ impl<S: CoordinatorShard> PartitionTask<S> {
                 let outcome = match &decision.batches {
                     Err(too_large) => Err(*too_large),
                     Ok(_) if !decision.has_records() => Ok(()),
-                    Ok(_) => appended.map(|end| loaded.responses.add_records(&key, end.unwrap_or_default())),
+                    Ok(_) => appended
+                        .map(|end| loaded.responses.add_records(&key, end.unwrap_or_default())),
                 };
                 let responses = loaded.shard.complete(decision, outcome, &environment);
                 loaded.responses.add(&key, deadline, responses);
@@ -212,14 +224,20 @@ impl<S: CoordinatorShard> PartitionTask<S> {
             let _thread = threads.acquire().await;
             for work in work {
                 // Each of these fails only when the broker has lost the partition or stops.
-                let (Ok(operation), Some(queue)) = (blocking(work).await, queue.upgrade()) else { return };
+                let (Ok(operation), Some(queue)) = (blocking(work).await, queue.upgrade()) else {
+                    return;
+                };
                 let _ended = queue.send(operation).await;
             }
         });
     }
 
     /// Appends batches. Returns the offset after the last record.
-    async fn append(&self, records: Bytes, check: Option<TransactionCheck>) -> Result<i64, ErrorCode> {
+    async fn append(
+        &self,
+        records: Bytes,
+        check: Option<TransactionCheck>,
+    ) -> Result<i64, ErrorCode> {
         let append = LeaderAppend {
             records,
             origin: AppendOrigin::Coordinator,
@@ -241,13 +259,18 @@ impl<S: CoordinatorShard> PartitionTask<S> {
     }
 }
 
-/// Returns the batches of the first decisions that fit into one write, and the number of these decisions.
-fn next_write<S: CoordinatorShard>(turn: &VecDeque<Decision<S>>, max_bytes: usize) -> (Bytes, usize) {
+/// Returns the batches of the first decisions that fit into one write, and the number of these
+/// decisions.
+fn next_write<S: CoordinatorShard>(
+    turn: &VecDeque<Decision<S>>,
+    max_bytes: usize,
+) -> (Bytes, usize) {
     let mut records = BytesMut::new();
     let mut count = 0;
     for decision in turn {
         let batches = decision.batches.as_deref().unwrap_or_default();
-        let needs_own_write = count > 0 && turn[0].transaction().or(decision.transaction()).is_some();
+        let needs_own_write =
+            count > 0 && turn[0].transaction().or(decision.transaction()).is_some();
         if needs_own_write || (!records.is_empty() && records.len() + batches.len() > max_bytes) {
             break;
         }
@@ -261,7 +284,9 @@ fn next_write<S: CoordinatorShard>(turn: &VecDeque<Decision<S>>, max_bytes: usiz
 /// `CoordinatorOperationExceptionHelper`.
 fn coordinator_error(code: ErrorCode) -> ErrorCode {
     match code {
-        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => ErrorCode::NOT_COORDINATOR,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => {
+            ErrorCode::NOT_COORDINATOR
+        }
         ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE => code,
         _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,
     }
@@ -303,7 +328,8 @@ impl<S: CoordinatorShard> RuntimeDeps<S> {
     }
 }
 
-/// How much of the log is read at a time. It is small, so that the memory for loading does not grow with the log.
+/// How much of the log is read at a time. It is small, so that the memory for loading does not grow
+/// with the log.
 const READ_CHUNK_BYTES: usize = 64 * 1024;
 /// The largest decompressed batch. Brokers do not accept batches near this size.
 const MAX_BATCH_INFLATED: usize = 64 * 1024 * 1024;
@@ -322,8 +348,11 @@ pub(super) enum LoadError {
 }
 
 /// Reads a partition's log to its end. Returns the state and the log end offset. Blocking.
-pub(super) fn load<S: CoordinatorShard>(partition: &Partition) -> Result<(S::State, i64), LoadError> {
-    // One view for all reads: compaction could otherwise remove the tombstone or the marker of a record that was read already.
+pub(super) fn load<S: CoordinatorShard>(
+    partition: &Partition,
+) -> Result<(S::State, i64), LoadError> {
+    // One view for all reads: compaction could otherwise remove the tombstone or the marker of a
+    // record that was read already.
     let log = partition.reader().view();
     let (mut offset, end) = (log.log_start_offset(), log.log_end_offset());
     let mut loading = Loading::<S>::default();
@@ -448,7 +477,8 @@ mod tests {
     #[test]
     fn log_70_load_during_compaction_sees_the_tombstone() {
         let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
-        let settings = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("delete.retention.ms", "0")];
+        let settings =
+            [("cleanup.policy", "compact"), ("segment.ms", "1"), ("delete.retention.ms", "0")];
         let manager = leader_on(&disk, &settings);
         let partition = manager.partition("t", 0).unwrap();
         // Each batch gets its own segment.

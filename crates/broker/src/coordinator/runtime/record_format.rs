@@ -1,4 +1,5 @@
-//! The format of all coordinators' records: a key starts with the record type, and a value with its version.
+//! The format of all coordinators' records: a key starts with the record type, and a value with its
+//! version.
 
 use std::fmt::Debug;
 
@@ -13,10 +14,11 @@ pub(crate) trait CoordinatorRecord: Debug + Sized + Send + 'static {
     /// The key and value in Kafka's format.
     fn encode(&self) -> Result<EncodedRecord, EncodeError>;
 
-    /// Reads a record; a tombstone has no value. Returns None for a record type that this version does not know.
+    /// Reads a record; a tombstone has no value. Returns None for a record type that this version
+    /// does not know.
     ///
-    /// `key` and `value` are slices of a large buffer. Copy what you keep, or the whole buffer stays in
-    /// memory.
+    /// `key` and `value` are slices of a large buffer. Copy what you keep, or the whole buffer
+    /// stays in memory.
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError>;
 }
 
@@ -39,7 +41,11 @@ pub(crate) fn encode<K: RecordKey>(
     })
 }
 
-fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Result<Vec<u8>, EncodeError> {
+fn encode_with_prefix<M: Message>(
+    prefix: i16,
+    message: &M,
+    version: i16,
+) -> Result<Vec<u8>, EncodeError> {
     let mut encoder = Encoder::new();
     encoder.i16(prefix);
     message.encode(&mut encoder, version)?;

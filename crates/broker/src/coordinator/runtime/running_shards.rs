@@ -13,7 +13,9 @@ use tokio::task::JoinHandle;
 
 use super::partition_task::{LoadStatus, PartitionTask};
 use super::shard::Operation;
-use super::{CoordinatorShard, OperationKey, PendingResponse, Responder, RuntimeDeps, ShardContext};
+use super::{
+    CoordinatorShard, OperationKey, PendingResponse, Responder, RuntimeDeps, ShardContext,
+};
 use crate::replica_manager::Partition;
 
 /// How many operations a partition's queue holds. When it is full, connections wait.
@@ -25,8 +27,8 @@ const WORK_THREADS: usize = 2;
 
 /// The coordinators of an internal topic on this broker.
 ///
-/// There is one task for each partition that this broker leads. The tasks are compared with the list of such partitions after each change
-/// of a role, and when a request finds that they differ.
+/// There is one task for each partition that this broker leads. The tasks are compared with the
+/// list of such partitions after each change of a role, and when a request finds that they differ.
 pub(crate) struct CoordinatorRuntime<S: CoordinatorShard> {
     shards: Mutex<BTreeMap<i32, RunningShard<S>>>,
     deps: Arc<RuntimeDeps<S>>,
@@ -68,7 +70,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         }
     }
 
-    /// Returns the partition whose leader coordinates a group id or transactional id; None while the topic does not exist.
+    /// Returns the partition whose leader coordinates a group id or transactional id; None while
+    /// the topic does not exist.
     pub(crate) fn partition_for(&self, id: &str) -> Option<i32> {
         let partitions = self.deps.metadata_cache.load().topic(S::TOPIC)?.partitions().len();
         java_hash(id).checked_abs().unwrap_or(0).checked_rem(i32::try_from(partitions).ok()?)
@@ -79,7 +82,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.shards.lock().get(&partition).map(|shard| shard.led_since)
     }
 
-    /// Starts and ends tasks when roles change. This future never completes; dropping it ends all tasks.
+    /// Starts and ends tasks when roles change. This future never completes; dropping it ends all
+    /// tasks.
     pub(crate) async fn run(&self) {
         let _stop = StopOnDrop(self);
         let roles = self.deps.replica_manager.watch_roles(S::TOPIC);
@@ -107,8 +111,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         }
     }
 
-    /// Ends all tasks. Waiting requests are answered with NOT_COORDINATOR, so that clients look for the new coordinator at
-    /// once.
+    /// Ends all tasks. Waiting requests are answered with NOT_COORDINATOR, so that clients look for
+    /// the new coordinator at once.
     pub(crate) fn stop(&self) {
         self.is_stopped.store(true, Ordering::SeqCst);
         self.shards.lock().clear();
@@ -118,8 +122,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     /// Await this in the order of a connection's requests, and the response later.
     /// It waits only while the queue is full.
     ///
-    /// The response is NOT_COORDINATOR when this broker does not lead the partition, and COORDINATOR_LOAD_IN_PROGRESS at
-    /// once while its log is read.
+    /// The response is NOT_COORDINATOR when this broker does not lead the partition, and
+    /// COORDINATOR_LOAD_IN_PROGRESS at once while its log is read.
     pub(crate) async fn submit<T: Send + 'static>(
         &self,
         partition: i32,
@@ -129,8 +133,11 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         let (responder, response) = Responder::new();
         match self.queue(partition) {
             Ok(queue) => {
-                let run = Box::new(move |context: &mut ShardContext<'_, S>| operation(context, responder));
-                // If the task has ended, the responder is dropped, which responds with NOT_COORDINATOR.
+                let run = Box::new(move |context: &mut ShardContext<'_, S>| {
+                    operation(context, responder)
+                });
+                // If the task has ended, the responder is dropped, which responds with
+                // NOT_COORDINATOR.
                 let _ended = queue.send(Operation { key, run }).await;
             }
             Err(error) => responder.send(Err(error)),
@@ -176,7 +183,8 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
 
     fn queue(&self, number: i32) -> Result<mpsc::Sender<Operation<S>>, ErrorCode> {
         let not_coordinator = |_| ErrorCode::NOT_COORDINATOR;
-        let partition = self.deps.replica_manager.partition(S::TOPIC, number).map_err(not_coordinator)?;
+        let partition =
+            self.deps.replica_manager.partition(S::TOPIC, number).map_err(not_coordinator)?;
         let led_since = partition.leads_since().ok_or(ErrorCode::NOT_COORDINATOR)?;
         let mut shards = self.shards.lock();
         if shards.get(&number).is_none_or(|shard| shard.led_since != led_since) {
@@ -194,7 +202,9 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         }
         let led: BTreeMap<i32, (Arc<Partition>, i32)> =
             self.deps.replica_manager.led_partitions(S::TOPIC).collect();
-        shards.retain(|number, shard| led.get(number).is_some_and(|(_, since)| *since == shard.led_since));
+        shards.retain(|number, shard| {
+            led.get(number).is_some_and(|(_, since)| *since == shard.led_since)
+        });
         for (number, (partition, led_since)) in led {
             shards.entry(number).or_insert_with(|| self.start(partition, led_since));
         }
@@ -218,7 +228,13 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
             work_threads: Arc::clone(&self.work_threads),
             topics_deleted: Arc::clone(&topics_deleted),
         };
-        RunningShard { led_since, queue, status, topics_deleted, task: self.deps.gate.spawn(task.run()) }
+        RunningShard {
+            led_since,
+            queue,
+            status,
+            topics_deleted,
+            task: self.deps.gate.spawn(task.run()),
+        }
     }
 }
 
@@ -233,7 +249,8 @@ impl<S: CoordinatorShard> Drop for StopOnDrop<'_, S> {
 
 /// `String.hashCode`.
 fn java_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+    text.encode_utf16()
+        .fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 #[cfg(test)]

@@ -21,14 +21,15 @@ use crate::network::PeerLog;
 pub(crate) trait CoordinatorShard: Sized + Send + 'static {
     /// The internal topic.
     const TOPIC: &'static str;
-    /// Whether [`on_topics_deleted`](Self::on_topics_deleted) runs. The metadata cache can notify only one type of shard.
+    /// Whether [`on_topics_deleted`](Self::on_topics_deleted) runs. The metadata cache can notify
+    /// only one type of shard.
     const WATCHES_TOPICS: bool = false;
 
     type Record: CoordinatorRecord;
     /// The state that the log gives. It is the same for every leader of the partition.
     type State: Default + Send;
-    /// State that is not in the log, such as waiting requests and sessions. It may contain changes whose write was refused, so
-    /// operations must check `State` first.
+    /// State that is not in the log, such as waiting requests and sessions. It may contain changes
+    /// whose write was refused, so operations must check `State` first.
     type Transient: Default + Send;
     /// Identifies a timer.
     type Timer: Ord + Clone + Debug + Send;
@@ -62,15 +63,16 @@ pub(super) struct Environment<S: CoordinatorShard> {
     pub(super) config: Arc<S::Config>,
 }
 
-/// What an operation can read and do. It cannot change `state`: only [`CoordinatorShard::replay`] does.
+/// What an operation can read and do. It cannot change `state`: only [`CoordinatorShard::replay`]
+/// does.
 pub(crate) struct ShardContext<'a, S: CoordinatorShard> {
     pub(crate) now: Instant,
     /// The time of day in milliseconds.
     pub(crate) now_ms: i64,
     /// The leader epoch in which this broker became the coordinator.
     pub(crate) coordinator_epoch: i32,
-    /// The topics that exist, from the registry. The metadata cache cannot be used: it is empty after a
-    /// start.
+    /// The topics that exist, from the registry. The metadata cache cannot be used: it is empty
+    /// after a start.
     pub(crate) cluster: &'a Arc<ClusterState>,
     /// The racks by broker id.
     pub(crate) racks: &'a BTreeMap<i32, String>,
@@ -87,7 +89,8 @@ pub(super) type SendResponse = Box<dyn FnOnce(Result<(), ErrorCode>) + Send>;
 /// Runs an operation.
 pub(super) type RunOperation<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>) + Send>;
 /// Runs after the operation's records were written or refused.
-pub(super) type AfterWrite<S> = Box<dyn FnOnce(&mut ShardContext<'_, S>, Result<(), ErrorCode>) + Send>;
+pub(super) type AfterWrite<S> =
+    Box<dyn FnOnce(&mut ShardContext<'_, S>, Result<(), ErrorCode>) + Send>;
 /// Runs on a blocking thread, and returns the operation that handles its result.
 pub(super) type BlockingWork<S> = Box<dyn FnOnce() -> Operation<S> + Send>;
 
@@ -119,7 +122,8 @@ impl<S: CoordinatorShard> Default for Output<S> {
 }
 
 impl<S: CoordinatorShard> ShardContext<'_, S> {
-    /// Writes a record. All records of an operation are one batch, so that a crash leaves all of them or none.
+    /// Writes a record. All records of an operation are one batch, so that a crash leaves all of
+    /// them or none.
     pub(crate) fn write(&mut self, record: S::Record) {
         self.output.records.push(record);
     }
@@ -134,14 +138,18 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         self.output.may_split = true;
     }
 
-    /// Sends a response when all records that the operation has read or written are replicated. If the write is refused, its
-    /// error is sent instead.
-    pub(crate) fn respond<T: Send + 'static>(&mut self, to: Responder<T>, response: Result<T, ErrorCode>) {
+    /// Sends a response when all records that the operation has read or written are replicated. If
+    /// the write is refused, its error is sent instead.
+    pub(crate) fn respond<T: Send + 'static>(
+        &mut self,
+        to: Responder<T>,
+        response: Result<T, ErrorCode>,
+    ) {
         self.output.responses.push(Box::new(move |replicated| to.send(replicated.and(response))));
     }
 
-    /// Runs `then` after the operation's records were written and applied to the state, or refused. `then` must not write
-    /// records.
+    /// Runs `then` after the operation's records were written and applied to the state, or refused.
+    /// `then` must not write records.
     pub(crate) fn after_write(
         &mut self,
         then: impl FnOnce(&mut ShardContext<'_, S>, Result<(), ErrorCode>) + Send + 'static,
@@ -149,7 +157,8 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
         self.output.after_write.push(Box::new(then));
     }
 
-    /// Runs `work` on a blocking thread after this turn, even if the write is refused. Then queues `then` as an operation with `key`.
+    /// Runs `work` on a blocking thread after this turn, even if the write is refused. Then queues
+    /// `then` as an operation with `key`.
     pub(crate) fn run_aside<R: Send + 'static>(
         &mut self,
         key: OperationKey,
@@ -170,8 +179,9 @@ impl<S: CoordinatorShard> ShardContext<'_, S> {
 
 /// The group id or transactional id of an operation.
 ///
-/// Operations of one turn read the same state. If an earlier operation of the turn writes records for the same key, this one may
-/// have to wait for the next turn. Otherwise a commit of an old member could be written after the new generation.
+/// Operations of one turn read the same state. If an earlier operation of the turn writes records
+/// for the same key, this one may have to wait for the next turn. Otherwise a commit of an old
+/// member could be written after the new generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum OperationKey {
     /// Changes state that other operations on the key read.
@@ -190,14 +200,15 @@ impl OperationKey {
         }
     }
 
-    /// Whether an operation must wait for the next turn because an operation with the key `written` has
-    /// records in this one.
+    /// Whether an operation must wait for the next turn because an operation with the key `written`
+    /// has records in this one.
     pub(super) fn conflicts_with(&self, written: &Self) -> bool {
         match (self, written) {
             (Self::Shared(_), Self::Shared(_)) => false,
-            (Self::Exclusive(own) | Self::Shared(own), Self::Exclusive(other) | Self::Shared(other)) => {
-                own == other
-            }
+            (
+                Self::Exclusive(own) | Self::Shared(own),
+                Self::Exclusive(other) | Self::Shared(other),
+            ) => own == other,
             (Self::All, _) | (_, Self::All) => true,
         }
     }
@@ -239,8 +250,8 @@ impl<T> PendingResponse<T> {
     /// Waits for the response.
     ///
     /// # Errors
-    /// The coordinator's error code. It is NOT_COORDINATOR if this broker has lost the role while the
-    /// request waited.
+    /// The coordinator's error code. It is NOT_COORDINATOR if this broker has lost the role while
+    /// the request waited.
     pub(crate) async fn receive(self) -> Result<T, ErrorCode> {
         // The shard was dropped, and the responder with it.
         self.0.await.unwrap_or(Err(ErrorCode::NOT_COORDINATOR))
@@ -292,7 +303,8 @@ impl TxnMarker {
     }
 }
 
-/// What an operation writes for a transaction. It is appended alone, because the log may refuse it for its epoch.
+/// What an operation writes for a transaction. It is appended alone, because the log may refuse it
+/// for its epoch.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TransactionalWrite {
     /// The records of the operation, which take effect with a commit marker.
@@ -352,14 +364,21 @@ impl<T: Ord + Clone> Timers<T> {
     }
 }
 
-/// The length to which an id is shortened in the log. A client chooses it, and can send up to 32 KB.
+/// The length to which an id is shortened in the log. A client chooses it, and can send up to 32
+/// KB.
 const MAX_ID_BYTES: usize = 256;
 
-/// Logs that a group or a transactional id was refused. The rate is limited for the process, because its brokers share the log.
+/// Logs that a group or a transactional id was refused. The rate is limited for the process,
+/// because its brokers share the log.
 pub(crate) fn warn_of_full_memory(id: &str, limit: usize, message: &str) {
     static WARNINGS: LazyLock<PeerLog> = LazyLock::new(PeerLog::new);
     if let Some(suppressed) = WARNINGS.admit(Instant::now()) {
-        tracing::warn!(id = &id[..id.floor_char_boundary(MAX_ID_BYTES)], limit, suppressed, "{message}");
+        tracing::warn!(
+            id = &id[..id.floor_char_boundary(MAX_ID_BYTES)],
+            limit,
+            suppressed,
+            "{message}"
+        );
     }
 }
 

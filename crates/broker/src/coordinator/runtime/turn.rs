@@ -8,7 +8,8 @@ use milena_protocol::records::{BatchBuilder, Seal};
 use tokio::time::Instant;
 
 use super::shard::{
-    BlockingWork, Environment, Operation, OperationKey, Output, SendResponse, Timers, TransactionalWrite,
+    BlockingWork, Environment, Operation, OperationKey, Output, SendResponse, Timers,
+    TransactionalWrite,
 };
 use super::{CoordinatorRecord, CoordinatorShard, EncodedRecord, MAX_OPERATIONS, ShardContext};
 
@@ -22,7 +23,8 @@ pub(super) struct Decision<S: CoordinatorShard> {
 
 impl<S: CoordinatorShard> Decision<S> {
     pub(super) fn has_records(&self) -> bool {
-        !self.output.records.is_empty() || matches!(self.transaction(), Some(TransactionalWrite::Marker(_)))
+        !self.output.records.is_empty()
+            || matches!(self.transaction(), Some(TransactionalWrite::Marker(_)))
     }
 
     pub(super) fn transaction(&self) -> Option<TransactionalWrite> {
@@ -57,8 +59,8 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         self.timers.next()
     }
 
-    /// Runs the operations of a turn, all on the same state. It stops before an operation that must read the records of
-    /// this turn.
+    /// Runs the operations of a turn, all on the same state. It stops before an operation that must
+    /// read the records of this turn.
     pub(super) fn run(
         &mut self,
         queue: &mut VecDeque<Operation<S>>,
@@ -67,7 +69,9 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         let mut turn: Vec<Decision<S>> = Vec::with_capacity(queue.len().min(MAX_OPERATIONS));
         while turn.len() < MAX_OPERATIONS {
             let conflicts = |next: &Operation<S>| {
-                turn.iter().any(|decision| decision.has_records() && next.key.conflicts_with(&decision.key))
+                turn.iter().any(|decision| {
+                    decision.has_records() && next.key.conflicts_with(&decision.key)
+                })
             };
             let Some(next) = queue.pop_front_if(|next| !conflicts(next)) else { break };
             turn.push(self.decide(next.key, next.run, environment));
@@ -94,8 +98,8 @@ impl<S: CoordinatorShard> LoadedShard<S> {
         Decision { key, batches, output }
     }
 
-    /// Applies the records to the state if they were written. Returns the responses to send when the records are
-    /// replicated.
+    /// Applies the records to the state if they were written. Returns the responses to send when
+    /// the records are replicated.
     pub(super) fn complete(
         &mut self,
         decision: Decision<S>,
@@ -145,8 +149,8 @@ impl<S: CoordinatorShard> LoadedShard<S> {
     }
 }
 
-/// Encodes all records into one batch, or into several if the operation allows it and they do not fit into
-/// one.
+/// Encodes all records into one batch, or into several if the operation allows it and they do not
+/// fit into one.
 ///
 /// # Errors
 /// MESSAGE_TOO_LARGE if the records do not fit; RECORD_LIST_TOO_LARGE if a string is too long for
@@ -171,7 +175,9 @@ fn encode<S: CoordinatorShard>(
     for record in &output.records {
         let EncodedRecord { key, value } =
             record.encode().map_err(|_too_long| ErrorCode::RECORD_LIST_TOO_LARGE)?;
-        if batch.len() + batch.record_size(now_ms, Some(&key), value.as_deref(), &[]) > max_batch_bytes {
+        if batch.len() + batch.record_size(now_ms, Some(&key), value.as_deref(), &[])
+            > max_batch_bytes
+        {
             if !output.may_split || batch.is_empty() {
                 return Err(ErrorCode::MESSAGE_TOO_LARGE);
             }
@@ -189,15 +195,18 @@ fn encode<S: CoordinatorShard>(
 /// Replicated keys are first removed from `ends` when it reaches this size.
 const FIRST_PRUNE: usize = 1_024;
 
-/// The responses of one partition that wait for the high watermark to advance. Kafka: `DeferredEventQueue`.
+/// The responses of one partition that wait for the high watermark to advance. Kafka:
+/// `DeferredEventQueue`.
 pub(super) struct DeferredResponses {
     high_watermark: i64,
-    /// The log end offset when the partition was loaded. Records before it may not be replicated yet.
+    /// The log end offset when the partition was loaded. Records before it may not be replicated
+    /// yet.
     loaded_end: i64,
     /// The current log end offset.
     log_end: i64,
-    /// For each key, the offset after its last record; keys whose records are all replicated may be missing. A response
-    /// waits for its own key only, so a stalled follower does not delay heartbeats of groups that write nothing.
+    /// For each key, the offset after its last record; keys whose records are all replicated may be
+    /// missing. A response waits for its own key only, so a stalled follower does not delay
+    /// heartbeats of groups that write nothing.
     ends: BTreeMap<String, i64>,
     prune_at: usize,
     /// The waiting responses with their deadlines, by the high watermark that they need.
@@ -232,8 +241,14 @@ impl DeferredResponses {
         }
     }
 
-    /// Sends the responses when all records that an operation with this key may have read are replicated.
-    pub(super) fn add(&mut self, key: &OperationKey, deadline: Instant, responses: Vec<SendResponse>) {
+    /// Sends the responses when all records that an operation with this key may have read are
+    /// replicated.
+    pub(super) fn add(
+        &mut self,
+        key: &OperationKey,
+        deadline: Instant,
+        responses: Vec<SendResponse>,
+    ) {
         let needed = match key {
             OperationKey::Exclusive(id) | OperationKey::Shared(id) => {
                 self.ends.get(id).copied().unwrap_or(self.loaded_end).max(self.loaded_end)
@@ -270,8 +285,8 @@ impl DeferredResponses {
         self.waiting.values().next()?.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Sends an error for responses whose deadline has passed. Their records stay in the log, and may be replicated
-    /// later.
+    /// Sends an error for responses whose deadline has passed. Their records stay in the log, and
+    /// may be replicated later.
     pub(super) fn expire(&mut self, now: Instant) {
         while self.next_deadline().is_some_and(|deadline| deadline <= now) {
             let Some((needed, responses)) = self.waiting.pop_first() else { return };
@@ -280,7 +295,8 @@ impl DeferredResponses {
             if !waiting.is_empty() {
                 self.waiting.insert(needed, waiting);
             }
-            late.into_iter().for_each(|(_, respond)| respond(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
+            late.into_iter()
+                .for_each(|(_, respond)| respond(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
         }
     }
 }

@@ -1,7 +1,9 @@
-//! The share coordinator: saves which records each share group has finished (KIP-932; Kafka: `ShareCoordinatorShard`).
+//! The share coordinator: saves which records each share group has finished (KIP-932; Kafka:
+//! `ShareCoordinatorShard`).
 //!
-//! Only brokers send it requests. A group's coordinator initializes and deletes a state, and the partition's leader reads and writes it. A
-//! write can only advance a record's delivery state, so a write that arrives twice or late changes nothing.
+//! Only brokers send it requests. A group's coordinator initializes and deletes a state, and the
+//! partition's leader reads and writes it. A write can only advance a record's delivery state, so a
+//! write that arrives twice or late changes nothing.
 
 mod records;
 mod requests;

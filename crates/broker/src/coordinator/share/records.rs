@@ -5,7 +5,9 @@ use std::fmt;
 use std::ops::Range;
 
 use bytes::Bytes;
-use milena_protocol::messages::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue};
+use milena_protocol::messages::{
+    ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue,
+};
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
 
 use crate::coordinator::runtime::record_format::{KEY_VERSION, decode_value, encode};
@@ -40,7 +42,8 @@ impl fmt::Display for SharePartitionKey {
     }
 }
 
-/// The saved state of a record, and its delivery count. Values are ordered so that a later state compares as greater. Locks are not saved.
+/// The saved state of a record, and its delivery count. Values are ordered so that a later state
+/// compares as greater. Locks are not saved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SavedDelivery {
     pub(crate) state: i8,
@@ -61,11 +64,16 @@ impl SavedDelivery {
 impl OffsetRanges<SavedDelivery> {
     pub(crate) fn complete_count(&self) -> i32 {
         let complete = self.iter().filter(|(_, delivery)| delivery.is_complete());
-        complete.map(|(offsets, _)| offsets.end - offsets.start).sum::<i64>().try_into().unwrap_or(i32::MAX)
+        complete
+            .map(|(offsets, _)| offsets.end - offsets.start)
+            .sum::<i64>()
+            .try_into()
+            .unwrap_or(i32::MAX)
     }
 }
 
-/// Converts `OffsetRanges<SavedDelivery>` to a list of `StateBatch`. Each message has its own type of that name.
+/// Converts `OffsetRanges<SavedDelivery>` to a list of `StateBatch`. Each message has its own type
+/// of that name.
 macro_rules! to_state_batches {
     ($message:ident, $ranges:expr) => {
         $ranges
@@ -85,7 +93,8 @@ macro_rules! from_state_batches {
     ($batches:expr) => {{
         let mut ranges = OffsetRanges::default();
         for batch in &$batches {
-            let delivery = SavedDelivery { state: batch.delivery_state, count: batch.delivery_count };
+            let delivery =
+                SavedDelivery { state: batch.delivery_state, count: batch.delivery_count };
             ranges.raise(batch.first_offset.max(0)..batch.last_offset.saturating_add(1), delivery);
         }
         ranges
@@ -127,9 +136,9 @@ impl CoordinatorRecord for ShareStateRecord {
         );
         Ok(match record_type {
             ShareSnapshotKey::RECORD_TYPE => Some(Self::Snapshot(key?, decode_value(value)?)),
-            ShareUpdateKey::RECORD_TYPE => {
-                decode_value(value)?.map(|value| key.map(|key| Self::Update(key, value))).transpose()?
-            }
+            ShareUpdateKey::RECORD_TYPE => decode_value(value)?
+                .map(|value| key.map(|key| Self::Update(key, value)))
+                .transpose()?,
             _ => None,
         })
     }
@@ -153,7 +162,9 @@ impl<T: Copy + Default + PartialEq> OffsetRanges<T> {
     /// Returns the ranges whose value is not the default.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Range<i64>, T)> {
         let ranges = self.0.iter().zip(self.0.keys().skip(1));
-        ranges.map(|((start, value), end)| (*start..*end, *value)).filter(|(_, value)| *value != T::default())
+        ranges
+            .map(|((start, value), end)| (*start..*end, *value))
+            .filter(|(_, value)| *value != T::default())
     }
 
     pub(crate) fn set(&mut self, offsets: Range<i64>, value: T) {

@@ -1,4 +1,5 @@
-//! The five requests to share coordinators. All of them list partitions of one group, and get a result for each.
+//! The five requests to share coordinators. All of them list partitions of one group, and get a
+//! result for each.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -7,13 +8,15 @@ use milena_protocol::messages::*;
 use milena_protocol::{ErrorCode, Request, Uuid};
 
 use super::records::{
-    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
+    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches,
+    to_state_batches,
 };
 use super::shard::{SavedShareState, ShareContext, ShareShard};
 use crate::coordinator::runtime::{CoordinatorRuntime, OperationKey};
 
 /// The result for each topic id and partition.
-pub(crate) type StateResults<R> = BTreeMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
+pub(crate) type StateResults<R> =
+    BTreeMap<(Uuid, i32), Result<<R as StateRequest>::Output, ErrorCode>>;
 
 /// The layout of a request and of its response.
 pub(crate) trait StateRequest: Request + Sync {
@@ -59,7 +62,10 @@ pub(crate) async fn submit_state_request<R: StateOperation>(
     results
 }
 
-fn find<'a>(context: &ShareContext<'a>, key: &SharePartitionKey) -> Result<&'a SavedShareState, ErrorCode> {
+fn find<'a>(
+    context: &ShareContext<'a>,
+    key: &SharePartitionKey,
+) -> Result<&'a SavedShareState, ErrorCode> {
     context.state.get(key).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
@@ -126,8 +132,8 @@ impl StateOperation for WriteShareGroupStateRequest {
         if input.leader_epoch < state.leader_epoch {
             return Err(ErrorCode::FENCED_LEADER_EPOCH);
         }
-        // A leader's read stores its epoch in the state. So a leader with a higher epoch must have read an earlier state that has since
-        // been deleted.
+        // A leader's read stores its epoch in the state. So a leader with a higher epoch must have
+        // read an earlier state that has since been deleted.
         if input.leader_epoch > state.leader_epoch || input.state_epoch != state.state_epoch {
             return Err(ErrorCode::FENCED_STATE_EPOCH);
         }
@@ -171,7 +177,8 @@ impl StateOperation for ReadShareGroupStateSummaryRequest {
     }
 }
 
-/// Implements [`StateRequest`]. Each line has a request, and the types of a topic in it and in its response.
+/// Implements [`StateRequest`]. Each line has a request, and the types of a topic in it and in its
+/// response.
 macro_rules! state_requests {
     ($($name:ident: $request:ident::$topic:ident => $response:ident::$result:ident;)+) => {$(
         impl StateRequest for $name {

@@ -7,7 +7,8 @@ use std::ops::Bound;
 use milena_protocol::messages::{ShareSnapshotValue, ShareUpdateValue};
 
 use super::records::{
-    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches, to_state_batches,
+    OffsetRanges, SavedDelivery, SharePartitionKey, ShareStateRecord, from_state_batches,
+    to_state_batches,
 };
 use crate::configs::ShareStateTopicConfig;
 use crate::coordinator::runtime::{CoordinatorShard, Responder, ShardContext};
@@ -48,7 +49,10 @@ impl SavedShareState {
 
     pub(super) fn write_snapshot(&self, context: &mut ShareContext<'_>, key: SharePartitionKey) {
         let snapshot = ShareSnapshotValue {
-            snapshot_epoch: context.state.get(&key).map_or(0, |before| before.snapshot_epoch.wrapping_add(1)),
+            snapshot_epoch: context
+                .state
+                .get(&key)
+                .map_or(0, |before| before.snapshot_epoch.wrapping_add(1)),
             state_epoch: self.state_epoch,
             leader_epoch: self.leader_epoch,
             start_offset: self.start_offset,
@@ -124,14 +128,16 @@ impl CoordinatorShard for ShareShard {
     }
 }
 
-/// Writes snapshots of the next states, and tombstones for those of deleted topics. The response has their keys.
+/// Writes snapshots of the next states, and tombstones for those of deleted topics. The response
+/// has their keys.
 pub(crate) fn snapshot_after(
     context: &mut ShareContext<'_>,
     to: Responder<Vec<SharePartitionKey>>,
     after: Option<SharePartitionKey>,
 ) {
     let topics: BTreeSet<_> = context.cluster.topics.values().map(|topic| topic.id).collect();
-    let states = context.state.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+    let states =
+        context.state.range((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
     let mut keys = Vec::new();
     for (key, state) in states.take(SNAPSHOTS_AT_ONCE) {
         if topics.contains(&key.topic_id) {

@@ -15,39 +15,55 @@ struct Coordinator(ShardHarness<ShareShard>);
 
 impl Coordinator {
     fn new() -> Self {
-        let mut coordinator =
-            Self(ShardHarness::new(ClusterState::new("c".to_owned()), ShareConfig::default().state_topic));
+        let mut coordinator = Self(ShardHarness::new(
+            ClusterState::new("c".to_owned()),
+            ShareConfig::default().state_topic,
+        ));
         coordinator.initialize(0).unwrap();
         coordinator.read(1).unwrap();
         coordinator
     }
 
     /// Returns REQUEST_TIMED_OUT if there is no response yet.
-    fn run<R: StateOperation>(&mut self, fill: impl FnOnce(&mut R::Input)) -> Result<R::Output, ErrorCode> {
-        let (key, mut input) = (SharePartitionKey::new("g", (Uuid([1; 16]), 0)), R::Input::default());
+    fn run<R: StateOperation>(
+        &mut self,
+        fill: impl FnOnce(&mut R::Input),
+    ) -> Result<R::Output, ErrorCode> {
+        let (key, mut input) =
+            (SharePartitionKey::new("g", (Uuid([1; 16]), 0)), R::Input::default());
         fill(&mut input);
-        let mut response = self.0.submit(OperationKey::Exclusive(key.to_string()), |context, to| {
-            let output = R::run(context, key, input);
-            context.respond(to, output);
-        });
+        let mut response =
+            self.0.submit(OperationKey::Exclusive(key.to_string()), |context, to| {
+                let output = R::run(context, key, input);
+                context.respond(to, output);
+            });
         response.try_receive().unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT))
     }
 
     fn initialize(&mut self, state_epoch: i32) -> Result<(), ErrorCode> {
-        self.run::<InitializeShareGroupStateRequest>(|state| state.state_epoch = state_epoch).map(drop)
+        self.run::<InitializeShareGroupStateRequest>(|state| state.state_epoch = state_epoch)
+            .map(drop)
     }
 
     /// Returns the start offset and the state of each batch.
     fn read(&mut self, leader_epoch: i32) -> Result<(i64, Vec<i8>), ErrorCode> {
-        let state = self.run::<ReadShareGroupStateRequest>(|read| read.leader_epoch = leader_epoch)?;
-        Ok((state.start_offset, state.state_batches.iter().map(|batch| batch.delivery_state).collect()))
+        let state =
+            self.run::<ReadShareGroupStateRequest>(|read| read.leader_epoch = leader_epoch)?;
+        Ok((
+            state.start_offset,
+            state.state_batches.iter().map(|batch| batch.delivery_state).collect(),
+        ))
     }
 
     fn write(&mut self, start_offset: i64, delivery_state: i8) -> Result<(), ErrorCode> {
         let written = self.run::<WriteShareGroupStateRequest>(|write| {
             (write.leader_epoch, write.start_offset) = (1, start_offset);
-            write.state_batches =
-                vec![StateBatch { first_offset: 7, last_offset: 9, delivery_state, delivery_count: 1 }];
+            write.state_batches = vec![StateBatch {
+                first_offset: 7,
+                last_offset: 9,
+                delivery_state,
+                delivery_count: 1,
+            }];
         });
         written.map(drop)
     }
@@ -78,7 +94,8 @@ fn share_27_new_state_fences_the_leader() {
 fn share_29_snapshot_follows_500_updates() {
     let mut coordinator = Coordinator::new();
     (0..502).for_each(|offset| coordinator.write(offset, 0).unwrap());
-    let types: Vec<_> = coordinator.0.records().into_iter().map(|record| record.key.unwrap()[1]).collect();
+    let types: Vec<_> =
+        coordinator.0.records().into_iter().map(|record| record.key.unwrap()[1]).collect();
     assert_eq!(types, [&[0, 0][..], &[1; 500], &[0, 1]].concat());
 }
 

@@ -21,7 +21,8 @@ const MAX_ID_BYTES: usize = i16::MAX as usize;
 
 /// Coordinates the transactional ids whose partition of `__transaction_state` this broker leads.
 ///
-/// Awaiting a method queues the request. The [`PendingResponse`] completes when the id's last record is replicated.
+/// Awaiting a method queues the request. The [`PendingResponse`] completes when the id's last
+/// record is replicated.
 #[derive(Debug)]
 pub(crate) struct TransactionCoordinator {
     runtime: CoordinatorRuntime<TransactionShard>,
@@ -57,7 +58,8 @@ impl TransactionCoordinator {
         self.submit(id, |context, id| operations::add_partitions(context, id, add)).await
     }
 
-    /// Commits or aborts. The response has the id and epoch for the next transaction, and does not wait for the markers.
+    /// Commits or aborts. The response has the id and epoch for the next transaction, and does not
+    /// wait for the markers.
     pub(crate) async fn end_transaction(
         &self,
         id: &str,
@@ -66,7 +68,8 @@ impl TransactionCoordinator {
         self.submit(id, move |context, id| operations::end_transaction(context, id, end)).await
     }
 
-    /// Aborts the open transaction of an id, as its timeout would. The response says whether there was one.
+    /// Aborts the open transaction of an id, as its timeout would. The response says whether there
+    /// was one.
     pub(crate) async fn expire(&self, id: &str) -> PendingResponse<bool> {
         self.submit(id, |context, id| Ok(operations::expire(context, id))).await
     }
@@ -76,18 +79,21 @@ impl TransactionCoordinator {
         self.decided.lock().await.recv().await
     }
 
-    /// Returns a transaction's marker and partitions. The response is NOT_COORDINATOR if a later coordinator has taken over.
+    /// Returns a transaction's marker and partitions. The response is NOT_COORDINATOR if a later
+    /// coordinator has taken over.
     pub(crate) async fn pending_markers(
         &self,
         decided: &DecidedTransaction,
     ) -> PendingResponse<(TxnMarker, BTreeSet<TopicPartition>)> {
         let epoch = decided.coordinator_epoch;
-        self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch)).await
+        self.submit(&decided.id, move |context, id| operations::pending_markers(context, id, epoch))
+            .await
     }
 
     /// Whether this broker has lost the role in which it decided a transaction.
     pub(crate) fn is_deposed(&self, decided: &DecidedTransaction) -> bool {
-        // A broker that has just started gets its roles before its metadata, and does not know the id's partition yet.
+        // A broker that has just started gets its roles before its metadata, and does not know the
+        // id's partition yet.
         let partition = self.runtime.partition_for(&decided.id);
         partition.is_some_and(|partition| {
             self.runtime.coordinator_epoch(partition) != Some(decided.coordinator_epoch)
@@ -97,8 +103,10 @@ impl TransactionCoordinator {
     /// Reports that all markers of a transaction are replicated.
     pub(crate) async fn complete_transaction(&self, decided: DecidedTransaction) {
         let epoch = decided.coordinator_epoch;
-        self.submit(&decided.id, move |context, id| operations::complete_transaction(context, id, epoch))
-            .await;
+        self.submit(&decided.id, move |context, id| {
+            operations::complete_transaction(context, id, epoch)
+        })
+        .await;
     }
 
     pub(crate) async fn describe(&self, id: &str) -> PendingResponse<TransactionMetadata> {
@@ -129,7 +137,9 @@ impl TransactionCoordinator {
     async fn submit<T: Send + 'static>(
         &self,
         id: &str,
-        operation: impl FnOnce(&mut TransactionContext<'_>, &str) -> Result<T, ErrorCode> + Send + 'static,
+        operation: impl FnOnce(&mut TransactionContext<'_>, &str) -> Result<T, ErrorCode>
+        + Send
+        + 'static,
     ) -> PendingResponse<T> {
         if !(1..=MAX_ID_BYTES).contains(&id.len()) {
             return PendingResponse::failed(ErrorCode::INVALID_REQUEST);

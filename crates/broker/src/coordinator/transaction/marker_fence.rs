@@ -1,7 +1,8 @@
 //! [`MarkerFence`]: refuses a WriteTxnMarkers request that arrives after its own retry.
 //!
-//! Below transaction version 2, such a late marker has the epochs of the producer's next transaction, and would end it. Kafka has no
-//! protection against that. Here the sender counts its failed requests, and sends the count in its client id.
+//! Below transaction version 2, such a late marker has the epochs of the producer's next
+//! transaction, and would end it. Kafka has no protection against that. Here the sender counts its
+//! failed requests, and sends the count in its client id.
 
 use std::collections::BTreeMap;
 

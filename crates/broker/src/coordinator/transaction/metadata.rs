@@ -65,10 +65,11 @@ impl TransactionStatus {
 /// The state of one transactional id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TransactionMetadata {
-    /// The id and epoch in the batches of the open transaction, or in the markers of the decided one.
+    /// The id and epoch in the batches of the open transaction, or in the markers of the decided
+    /// one.
     pub(crate) producer: ProducerInstance,
-    /// The client's id and epoch while they differ from `producer`. That happens when the epoch has reached its maximum, or when a new
-    /// instance kept the transaction.
+    /// The client's id and epoch while they differ from `producer`. That happens when the epoch has
+    /// reached its maximum, or when a new instance kept the transaction.
     pub(super) next_producer: Option<ProducerInstance>,
     /// The producer id whose epochs ran out at the end of a transaction.
     pub(super) previous_producer_id: Option<i64>,
@@ -117,7 +118,9 @@ impl TransactionMetadata {
     /// Whether the sender has the epoch before the client's current one.
     pub(super) fn is_one_epoch_behind(&self, sender: ProducerInstance) -> bool {
         match self.client() {
-            ProducerInstance { id, epoch: epoch @ 1.. } => sender == ProducerInstance::new(id, epoch - 1),
+            ProducerInstance { id, epoch: epoch @ 1.. } => {
+                sender == ProducerInstance::new(id, epoch - 1)
+            }
             _ => self.previous_producer_id == Some(sender.id) && sender.epoch == LAST_EPOCH,
         }
     }
@@ -131,7 +134,9 @@ impl TransactionMetadata {
 
     /// Gives the client `new_id` if its epochs have run out. Returns whether it did.
     pub(super) fn replace_exhausted_id(&mut self, new_id: Option<i64>) -> bool {
-        let Some(new_id) = new_id.filter(|_| self.client().epoch > LAST_EPOCH) else { return false };
+        let Some(new_id) = new_id.filter(|_| self.client().epoch > LAST_EPOCH) else {
+            return false;
+        };
         self.previous_producer_id = Some(self.client().id);
         self.next_producer = Some(ProducerInstance::new(new_id, 0));
         true
@@ -140,8 +145,11 @@ impl TransactionMetadata {
     /// Changes to the state after the markers.
     pub(super) fn complete(&mut self) {
         let is_committed = self.status.is_committed() == Some(true);
-        self.status =
-            if is_committed { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };
+        self.status = if is_committed {
+            TransactionStatus::CompleteCommit
+        } else {
+            TransactionStatus::CompleteAbort
+        };
         self.producer = self.next_producer.take().unwrap_or(self.producer);
         self.partitions.clear();
     }
@@ -172,10 +180,16 @@ pub(crate) struct TransactionRecord {
 impl CoordinatorRecord for TransactionRecord {
     fn encode(&self) -> Result<EncodedRecord, EncodeError> {
         let has_tags = self.metadata.as_ref().is_some_and(|metadata| {
-            metadata.is_v2 || metadata.next_producer.is_some() || metadata.previous_producer_id.is_some()
+            metadata.is_v2
+                || metadata.next_producer.is_some()
+                || metadata.previous_producer_id.is_some()
         });
         let key = TransactionLogKey { transactional_id: self.id.clone() };
-        encode(&key, self.metadata.as_ref().map(to_value).as_ref(), i16::from(self.is_flexible || has_tags))
+        encode(
+            &key,
+            self.metadata.as_ref().map(to_value).as_ref(),
+            i16::from(self.is_flexible || has_tags),
+        )
     }
 
     fn decode(key: Bytes, value: Option<Bytes>) -> Result<Option<Self>, DecodeError> {
@@ -194,8 +208,10 @@ impl CoordinatorRecord for TransactionRecord {
 
 fn to_value(metadata: &TransactionMetadata) -> TransactionLogValue {
     let next = metadata.next_producer.unwrap_or(ProducerInstance::NONE);
-    let partitions =
-        by_topic(&metadata.partitions, |topic, partition_ids| PartitionsSchema { topic, partition_ids });
+    let partitions = by_topic(&metadata.partitions, |topic, partition_ids| PartitionsSchema {
+        topic,
+        partition_ids,
+    });
     TransactionLogValue {
         producer_id: metadata.producer.id,
         producer_epoch: metadata.producer.epoch,

@@ -1,7 +1,9 @@
 //! The transaction coordinator (Kafka: `TransactionCoordinator`, `TransactionStateManager`).
 //!
-//! The hash of a transactional id gives it a partition of `__transaction_state`, whose leader coordinates it. A transaction ends in three
-//! steps: a Prepare record decides it, `node/transactions` writes a marker to each of its partitions, and a Complete record frees the id.
+//! The hash of a transactional id gives it a partition of `__transaction_state`, whose leader
+//! coordinates it. A transaction ends in three steps: a Prepare record decides it,
+//! `node/transactions` writes a marker to each of its partitions, and a Complete record frees the
+//! id.
 //!
 //! Start with [`TransactionCoordinator`], which passes each request to one of the `operations`.
 

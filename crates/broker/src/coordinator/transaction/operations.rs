@@ -7,12 +7,18 @@ use milena_protocol::records::EndTransactionMarker;
 use milena_storage::TopicPartition;
 
 use super::metadata::{LAST_EPOCH, NO_TIMEOUT, TransactionMetadata, TransactionStatus};
-use super::shard::{TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state};
-use crate::coordinator::runtime::{CoordinatorShard, ProducerInstance, TxnMarker, warn_of_full_memory};
+use super::shard::{
+    TransactionContext, TransactionShard, TransactionTimer, abort_and_fence, write_state,
+};
+use crate::coordinator::runtime::{
+    CoordinatorShard, ProducerInstance, TxnMarker, warn_of_full_memory,
+};
 
-/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids are refused. It is lower in tests.
+/// The memory limit for the ids of one partition of `__transaction_state`. Above it, new ids are
+/// refused. It is lower in tests.
 const MAX_STATE_BYTES: usize = if cfg!(test) { 1 << 20 } else { 256 << 20 };
-/// Further memory for the partitions of transactions, so that new ids cannot stop a running application.
+/// Further memory for the partitions of transactions, so that new ids cannot stop a running
+/// application.
 const PARTITION_RESERVE_BYTES: usize = MAX_STATE_BYTES / 4;
 
 /// An InitProducerId with a transactional id.
@@ -46,7 +52,8 @@ pub(crate) struct AddPartitions {
 pub(crate) enum AddPartitionsMode {
     /// Below transaction version 2, the producer adds partitions before it writes to them.
     ByProducer,
-    /// A partition's leader only verifies that the producer has added the partition to its transaction.
+    /// A partition's leader only verifies that the producer has added the partition to its
+    /// transaction.
     VerifyOnly,
     /// With transaction version 2, the leader adds them.
     ByLeader,
@@ -77,7 +84,8 @@ pub(super) fn init_producer(
     };
     let Some(current) = context.state.ids.get(id) else {
         check_memory(context, id, MAX_STATE_BYTES)?;
-        let producer = ProducerInstance::new(init.new_id, config.first_producer_epoch.clamp(0, LAST_EPOCH));
+        let producer =
+            ProducerInstance::new(init.new_id, config.first_producer_epoch.clamp(0, LAST_EPOCH));
         write_state(context, id, Some(TransactionMetadata::new(producer, timeout_ms)), init.sender);
         return Ok(InitializedProducer { producer, ongoing: None });
     };
@@ -100,7 +108,12 @@ pub(super) fn init_producer(
             Some(current.producer),
         ),
         TransactionStatus::Ongoing => {
-            abort_and_fence(context, id, current, Some(init.sender.unwrap_or(ProducerInstance::NONE)));
+            abort_and_fence(
+                context,
+                id,
+                current,
+                Some(init.sender.unwrap_or(ProducerInstance::NONE)),
+            );
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         _ => (TransactionMetadata::new(producer, timeout_ms), None),
@@ -109,7 +122,8 @@ pub(super) fn init_producer(
     Ok(InitializedProducer { producer, ongoing })
 }
 
-/// Adds partitions to the transaction, and begins it if necessary. Returns those that are not in it afterwards.
+/// Adds partitions to the transaction, and begins it if necessary. Returns those that are not in it
+/// afterwards.
 pub(super) fn add_partitions(
     context: &mut TransactionContext<'_>,
     id: &str,
@@ -129,8 +143,10 @@ pub(super) fn add_partitions(
     let is_change = !missing.is_empty() || current.status != TransactionStatus::Ongoing;
     if add.mode != AddPartitionsMode::VerifyOnly && is_change {
         check_memory(context, id, MAX_STATE_BYTES + PARTITION_RESERVE_BYTES)?;
-        let mut next =
-            TransactionMetadata { is_v2: add.mode == AddPartitionsMode::ByLeader, ..current.clone() };
+        let mut next = TransactionMetadata {
+            is_v2: add.mode == AddPartitionsMode::ByLeader,
+            ..current.clone()
+        };
         if next.status != TransactionStatus::Ongoing {
             (next.status, next.started_at_ms) = (TransactionStatus::Ongoing, context.now_ms);
         }
@@ -147,7 +163,8 @@ fn check_memory(context: &TransactionContext<'_>, id: &str, limit: usize) -> Res
     warn_of_full_memory(
         id,
         limit,
-        "the memory for transactions is full: reuse transactional ids, or lower transactional.id.expiration.ms",
+        "the memory for transactions is full: reuse transactional ids, or lower \
+         transactional.id.expiration.ms",
     );
     Err(ErrorCode::POLICY_VIOLATION)
 }
@@ -158,10 +175,14 @@ pub(super) fn end_transaction(
     id: &str,
     end: EndTransaction,
 ) -> Result<ProducerInstance, ErrorCode> {
-    let mut metadata = context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?.clone();
+    let mut metadata =
+        context.state.ids.get(id).ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?.clone();
     let status = metadata.status;
-    let may_be_repetition =
-        if end.is_v2 { metadata.is_one_epoch_behind(end.sender) } else { end.sender == metadata.client() };
+    let may_be_repetition = if end.is_v2 {
+        metadata.is_one_epoch_behind(end.sender)
+    } else {
+        end.sender == metadata.client()
+    };
     if may_be_repetition && status.is_committed().is_some() {
         return repeat_end(context, id, metadata, end);
     }
@@ -169,7 +190,8 @@ pub(super) fn end_transaction(
     match status {
         TransactionStatus::Ongoing => {}
         _ if status.needs_markers() => return Err(ErrorCode::CONCURRENT_TRANSACTIONS),
-        // Accept the abort of an empty transaction, because the producer cannot know whether a leader has added a partition, or still will.
+        // Accept the abort of an empty transaction, because the producer cannot know whether a
+        // leader has added a partition, or still will.
         _ if end.is_v2 && !end.commit => metadata.started_at_ms = context.now_ms,
         _ => return Err(ErrorCode::INVALID_TXN_STATE),
     }
@@ -188,7 +210,8 @@ pub(super) fn end_transaction(
     Ok(client)
 }
 
-/// Aborts an open transaction before its timeout. A two-phase commit has no timeout, and stays open.
+/// Aborts an open transaction before its timeout. A two-phase commit has no timeout, and stays
+/// open.
 pub(super) fn expire(context: &mut TransactionContext<'_>, id: &str) -> bool {
     let Some(open) = context.state.ids.get(id).cloned() else { return false };
     let can_expire = open.status == TransactionStatus::Ongoing && open.timeout_ms != NO_TIMEOUT;
@@ -198,7 +221,8 @@ pub(super) fn expire(context: &mut TransactionContext<'_>, id: &str) -> bool {
     can_expire
 }
 
-/// Answers an EndTxn for a transaction that is already decided, by an earlier request or by its timeout.
+/// Answers an EndTxn for a transaction that is already decided, by an earlier request or by its
+/// timeout.
 fn repeat_end(
     context: &mut TransactionContext<'_>,
     id: &str,
@@ -223,7 +247,8 @@ fn repeat_end(
     Ok(metadata.client())
 }
 
-/// Returns the marker and the partitions of a transaction that was decided or loaded in `coordinator_epoch`.
+/// Returns the marker and the partitions of a transaction that was decided or loaded in
+/// `coordinator_epoch`.
 pub(super) fn pending_markers(
     context: &TransactionContext<'_>,
     id: &str,
@@ -232,7 +257,8 @@ pub(super) fn pending_markers(
     let is_pending = |metadata: &&TransactionMetadata| {
         metadata.status.needs_markers() && coordinator_epoch == context.coordinator_epoch
     };
-    let metadata = context.state.ids.get(id).filter(is_pending).ok_or(ErrorCode::NOT_COORDINATOR)?;
+    let metadata =
+        context.state.ids.get(id).filter(is_pending).ok_or(ErrorCode::NOT_COORDINATOR)?;
     let end = EndTransactionMarker {
         commit: metadata.status == TransactionStatus::PrepareCommit,
         coordinator_epoch,

@@ -9,11 +9,12 @@ use tokio::task::JoinHandle;
 use crate::control_plane::controller::{Controller, ControllerError};
 use crate::tasks::TaskGate;
 
-/// The next block is requested when this many ids are left, so that no producer waits for the controller's disk.
+/// The next block is requested when this many ids are left, so that no producer waits for the
+/// controller's disk.
 const PREFETCH_AT: i64 = 100;
 
-/// Assigns producer ids from a block. The controller gives each block to one broker only. The unused ids of a block are
-/// lost when the broker stops.
+/// Assigns producer ids from a block. The controller gives each block to one broker only. The
+/// unused ids of a block are lost when the broker stops.
 #[derive(Debug, Default)]
 pub(crate) struct ProducerIdManager {
     blocks: Mutex<ProducerIdBlocks>,

@@ -1,4 +1,5 @@
-//! Runs the transactional ids of one partition of `__transaction_state` as a shard of the coordinator runtime.
+//! Runs the transactional ids of one partition of `__transaction_state` as a shard of the
+//! coordinator runtime.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,9 +48,9 @@ pub(crate) struct TransactionShardState {
 
 #[derive(Debug, Default)]
 pub(crate) struct TransactionTransient {
-    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka: `lastProducerEpoch`. The entry is
-    /// [`ProducerInstance::NONE`] while a new instance takes over, so that the old instance cannot obtain the new epoch, not even by
-    /// aborting.
+    /// The instances that may not know their new epoch, and can get it with InitProducerId. Kafka:
+    /// `lastProducerEpoch`. The entry is [`ProducerInstance::NONE`] while a new instance takes
+    /// over, so that the old instance cannot obtain the new epoch, not even by aborting.
     pub(super) last_producers: BTreeMap<String, ProducerInstance>,
 }
 
@@ -72,7 +73,8 @@ impl CoordinatorShard for TransactionShard {
 
     fn replay(state: &mut TransactionShardState, record: TransactionRecord) {
         let bytes = |metadata: &TransactionMetadata| {
-            let partitions = metadata.partitions.iter().map(|name| PARTITION_BYTES + name.topic.len());
+            let partitions =
+                metadata.partitions.iter().map(|name| PARTITION_BYTES + name.topic.len());
             ENTRY_BYTES + 4 * record.id.len() + partitions.sum::<usize>()
         };
         state.bytes -= state.ids.remove(&record.id).as_ref().map_or(0, bytes);
@@ -125,12 +127,14 @@ pub(super) fn abort_and_fence(
     last_producer: Option<ProducerInstance>,
 ) {
     let is_v2 = context.config.broker.version >= 2;
-    let mut aborted = TransactionMetadata { status: TransactionStatus::PrepareAbort, is_v2, ..open.clone() };
+    let mut aborted =
+        TransactionMetadata { status: TransactionStatus::PrepareAbort, is_v2, ..open.clone() };
     aborted.bump_epoch();
     write_state(context, id, Some(aborted), last_producer);
 }
 
-/// Writes the new state of an id, or a tombstone. `last_producer` is its new entry in [`TransactionTransient::last_producers`].
+/// Writes the new state of an id, or a tombstone. `last_producer` is its new entry in
+/// [`TransactionTransient::last_producers`].
 pub(super) fn write_state(
     context: &mut TransactionContext<'_>,
     id: &str,
@@ -138,7 +142,8 @@ pub(super) fn write_state(
     last_producer: Option<ProducerInstance>,
 ) {
     let id = id.to_owned();
-    let metadata = metadata.map(|metadata| TransactionMetadata { updated_at_ms: context.now_ms, ..metadata });
+    let metadata =
+        metadata.map(|metadata| TransactionMetadata { updated_at_ms: context.now_ms, ..metadata });
     context.write(TransactionRecord {
         id: id.clone(),
         metadata,
@@ -161,8 +166,10 @@ fn schedule_next_step(context: &mut TransactionContext<'_>, id: &str) {
     let millis = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let (since_ms, timeout) = match metadata.status {
         TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort => {
-            let decided =
-                DecidedTransaction { id: id.to_owned(), coordinator_epoch: context.coordinator_epoch };
+            let decided = DecidedTransaction {
+                id: id.to_owned(),
+                coordinator_epoch: context.coordinator_epoch,
+            };
             let _broker_is_stopping = context.config.decided.send(decided);
             return;
         }
@@ -170,5 +177,8 @@ fn schedule_next_step(context: &mut TransactionContext<'_>, id: &str) {
         _ => (metadata.updated_at_ms, context.config.broker.id_expiration),
     };
     let remaining = timeout.saturating_sub(millis(context.now_ms.saturating_sub(since_ms)));
-    context.set_timer(TransactionTimer::Deadline(id.to_owned()), context.now + remaining.min(MAX_TIMEOUT));
+    context.set_timer(
+        TransactionTimer::Deadline(id.to_owned()),
+        context.now + remaining.min(MAX_TIMEOUT),
+    );
 }

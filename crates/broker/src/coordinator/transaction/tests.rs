@@ -7,7 +7,9 @@ use milena_protocol::messages::TransactionLogValue;
 use milena_storage::TopicPartition;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::TransactionStatus::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
+use super::TransactionStatus::{
+    CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit,
+};
 use super::metadata::{TransactionMetadata, TransactionRecord};
 use super::shard::{TransactionContext, TransactionShard};
 use super::*;
@@ -28,8 +30,12 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 const WEEK: Duration = Duration::from_hours(7 * 24);
 /// The producer after the epochs of producer 4 have run out.
 const SUCCESSOR: ProducerInstance = ProducerInstance::new(5, 0);
-const INIT: InitProducer =
-    InitProducer { timeout_ms: Some(60_000), sender: None, keeps_transaction: false, new_id: SUCCESSOR.id };
+const INIT: InitProducer = InitProducer {
+    timeout_ms: Some(60_000),
+    sender: None,
+    keeps_transaction: false,
+    new_id: SUCCESSOR.id,
+};
 
 fn epoch(epoch: i16) -> ProducerInstance {
     ProducerInstance::new(4, epoch)
@@ -45,7 +51,9 @@ impl Transactions {
     fn new(version: i16, first_producer_epoch: i16) -> Self {
         let mut cluster = ClusterState::new("c".to_owned());
         let partitions = vec![PartitionRegistration::new(vec![1], |_| true); 2];
-        cluster.topics.insert("t".to_owned(), TopicState { partitions, ..Default::default() }.into());
+        cluster
+            .topics
+            .insert("t".to_owned(), TopicState { partitions, ..Default::default() }.into());
         let (sender, decided) = unbounded_channel();
         let broker = TransactionConfig { version, first_producer_epoch, ..Default::default() };
         let mut new = Self {
@@ -73,7 +81,9 @@ impl Transactions {
     }
 
     fn init_with(&mut self, init: InitProducer) -> Result<InitializedProducer, ErrorCode> {
-        self.submit(move |context| operations::init_producer(context, "x", init)).try_receive().unwrap()
+        self.submit(move |context| operations::init_producer(context, "x", init))
+            .try_receive()
+            .unwrap()
     }
 
     fn init(&mut self, sender: Option<ProducerInstance>) -> InitResult {
@@ -92,7 +102,11 @@ impl Transactions {
             .map(|_| sender)
     }
 
-    fn start_end(&mut self, sender: ProducerInstance, commit: bool) -> PendingResponse<ProducerInstance> {
+    fn start_end(
+        &mut self,
+        sender: ProducerInstance,
+        commit: bool,
+    ) -> PendingResponse<ProducerInstance> {
         let end = EndTransaction {
             sender,
             commit,
@@ -106,10 +120,12 @@ impl Transactions {
         self.start_end(sender, commit).try_receive().unwrap()
     }
 
-    /// Reports the markers of the next decided transaction as written. Returns the marker and the number of partitions.
+    /// Reports the markers of the next decided transaction as written. Returns the marker and the
+    /// number of partitions.
     fn write_markers(&mut self) -> Result<(TxnMarker, usize), ErrorCode> {
         let epoch = self.decided.try_recv().unwrap().coordinator_epoch;
-        let mut pending = self.submit(move |context| operations::pending_markers(context, "x", epoch));
+        let mut pending =
+            self.submit(move |context| operations::pending_markers(context, "x", epoch));
         self.submit(move |context| operations::complete_transaction(context, "x", epoch));
         pending.try_receive().unwrap().map(|(marker, partitions)| (marker, partitions.len()))
     }
@@ -119,7 +135,11 @@ impl Transactions {
     }
 
     fn values(&self) -> Vec<TransactionLogValue> {
-        self.shard.records().into_iter().filter_map(|record| decode_value(record.value).unwrap()).collect()
+        self.shard
+            .records()
+            .into_iter()
+            .filter_map(|record| decode_value(record.value).unwrap())
+            .collect()
     }
 }
 
@@ -169,7 +189,10 @@ fn transactions_31_tags_have_both_ids_when_epochs_run_out() {
         (prepare.producer_id, prepare.next_producer_id, prepare.client_transaction_version),
         (4, 5, 2)
     );
-    assert_eq!((complete.producer_id, complete.previous_producer_id, complete.next_producer_id), (5, 4, -1));
+    assert_eq!(
+        (complete.producer_id, complete.previous_producer_id, complete.next_producer_id),
+        (5, 4, -1)
+    );
     x.shard.change_leader();
     assert_eq!([x.end(epoch(LAST_EPOCH), true), x.add(SUCCESSOR, 0)], [Ok(SUCCESSOR); 2]);
 }
@@ -259,7 +282,10 @@ fn transactions_36_producer_goes_on_after_a_timeout() {
         x.shard.advance(TIMEOUT / 2);
         assert_eq!(x.write_markers().unwrap().0.producer, epoch(first + 1));
         assert_eq!(x.end(epoch(first), true), INVALID);
-        assert_eq!([x.end(epoch(first), false), x.end(epoch(first), false), x.add(next, 0)], [Ok(next); 3]);
+        assert_eq!(
+            [x.end(epoch(first), false), x.end(epoch(first), false), x.add(next, 0)],
+            [Ok(next); 3]
+        );
     }
 }
 
@@ -285,7 +311,10 @@ fn transactions_37_new_coordinator_sends_markers_again() {
     x.end(epoch(0), true).unwrap();
     x.shard.change_leader();
     assert_eq!((x.write_markers(), x.status()), (Err(ErrorCode::NOT_COORDINATOR), PrepareCommit));
-    assert_eq!((x.write_markers().unwrap().0.end.coordinator_epoch, x.status()), (1, CompleteCommit));
+    assert_eq!(
+        (x.write_markers().unwrap().0.end.coordinator_epoch, x.status()),
+        (1, CompleteCommit)
+    );
 }
 
 #[test]
@@ -308,7 +337,10 @@ fn two_phase_transaction_waits_for_the_next_instance() {
     x.add(epoch(1), 0).unwrap();
     x.shard.advance(10 * WEEK);
     for producer in [epoch(2), epoch(3)] {
-        assert_eq!(x.init_with(keep), Ok(InitializedProducer { producer, ongoing: Some(epoch(1)) }));
+        assert_eq!(
+            x.init_with(keep),
+            Ok(InitializedProducer { producer, ongoing: Some(epoch(1)) })
+        );
     }
     assert_eq!(
         [x.end(epoch(1), false), x.end(epoch(2), false), x.add(epoch(3), 1)],
@@ -335,7 +367,8 @@ fn full_shard_lets_a_known_id_begin_a_transaction() {
     let mut transactions = Transactions::new(2, 0);
     let refusal = (0..100).find_map(|number| {
         let id = format!("{number:30000}");
-        let mut response = transactions.submit(move |context| operations::init_producer(context, &id, INIT));
+        let mut response =
+            transactions.submit(move |context| operations::init_producer(context, &id, INIT));
         response.try_receive().unwrap().err()
     });
     assert_eq!(refusal, Some(ErrorCode::POLICY_VIOLATION));
@@ -348,7 +381,9 @@ fn transactions_31_each_field_survives_a_new_coordinator() {
     let plain = TransactionMetadata::new(epoch(3), 7);
     let ongoing = TransactionMetadata {
         status: Ongoing,
-        partitions: [("a", 0), ("b", 1), ("b", 2)].map(|(topic, id)| TopicPartition::new(topic, id)).into(),
+        partitions: [("a", 0), ("b", 1), ("b", 2)]
+            .map(|(topic, id)| TopicPartition::new(topic, id))
+            .into(),
         started_at_ms: 8,
         updated_at_ms: 9,
         ..plain.clone()
@@ -360,10 +395,12 @@ fn transactions_31_each_field_survives_a_new_coordinator() {
         ongoing,
         plain,
     ] {
-        let record = TransactionRecord { id: "x".to_owned(), metadata: Some(metadata), is_flexible: false };
+        let record =
+            TransactionRecord { id: "x".to_owned(), metadata: Some(metadata), is_flexible: false };
         let encoded = record.encode().unwrap();
-        let decoded =
-            TransactionRecord::decode(encoded.key.into(), encoded.value.map(Into::into)).unwrap().unwrap();
+        let decoded = TransactionRecord::decode(encoded.key.into(), encoded.value.map(Into::into))
+            .unwrap()
+            .unwrap();
         assert_eq!(decoded.metadata, record.metadata);
     }
 }
@@ -394,6 +431,9 @@ fn transaction_has_the_version_of_its_last_added_partition() {
     assert!(!x.shard.state().ids["x"].is_v2);
     let partitions = [TopicPartition::new("t", 1)].into();
     let add = AddPartitions { sender: epoch(0), partitions, mode: AddPartitionsMode::ByLeader };
-    x.submit(|context| operations::add_partitions(context, "x", add)).try_receive().unwrap().unwrap();
+    x.submit(|context| operations::add_partitions(context, "x", add))
+        .try_receive()
+        .unwrap()
+        .unwrap();
     assert!(x.shard.state().ids["x"].is_v2);
 }

@@ -16,7 +16,8 @@ pub(crate) type Millis = u64;
 pub struct ClientName {
     /// Its client.id.
     pub id: String,
-    /// The name of its library (KIP-511). Empty if the client has not sent it, unless its assignor shows that it is kafkajs.
+    /// The name of its library (KIP-511). Empty if the client has not sent it, unless its assignor
+    /// shows that it is kafkajs.
     pub library: String,
     /// The version of its library. Empty if the client has not sent it.
     pub version: String,
@@ -67,7 +68,8 @@ pub(crate) enum ClientAction {
     },
     Fetch(SeenFetch),
     Commit(SeenCommit),
-    /// The client has asked for committed offsets, or its position was out of range. Its next position is not the result of a seek.
+    /// The client has asked for committed offsets, or its position was out of range. Its next
+    /// position is not the result of a seek.
     PositionLookup,
     EndTransaction {
         producer_id: i64,
@@ -79,7 +81,8 @@ pub(crate) enum ClientAction {
 pub(crate) struct SeenAppend {
     pub(crate) partition: JournalPartition,
     pub(crate) offsets: RangeInclusive<i64>,
-    /// The epochs in which this broker has led without interruption. A batch with another epoch at these offsets is another batch.
+    /// The epochs in which this broker has led without interruption. A batch with another epoch at
+    /// these offsets is another batch.
     pub(crate) epochs: RangeInclusive<i32>,
     pub(crate) acks: i16,
     /// Negative without idempotence.
@@ -131,7 +134,8 @@ impl SeenAppend {
     }
 }
 
-/// The offsets `from..to` were sent to a client. Without records, only a change of its position is recorded.
+/// The offsets `from..to` were sent to a client. Without records, only a change of its position is
+/// recorded.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SeenFetch {
     pub(crate) partition: JournalPartition,
@@ -159,7 +163,8 @@ pub(crate) struct SeenMember {
     pub(crate) seen_at: Millis,
     /// `None` if it joined before the journal started.
     pub(crate) session_timeout_ms: Option<u64>,
-    /// False if it has left, stays in its group on purpose, or was removed by the cluster for a test.
+    /// False if it has left, stays in its group on purpose, or was removed by the cluster for a
+    /// test.
     pub(crate) must_leave: bool,
     /// Whether the client has closed the connection of the member's last request.
     pub(crate) has_hung_up: bool,
@@ -174,16 +179,19 @@ pub(crate) struct SeenLeader {
     pub(crate) is_internal: bool,
 }
 
-/// The brokers or clients that a fault keeps from working. The time of such a fault is not the client's stall.
+/// The brokers or clients that a fault keeps from working. The time of such a fault is not the
+/// client's stall.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum FaultScope {
     /// A careful client could go on.
     Nothing,
     /// The requests to these brokers.
     Brokers(Vec<i32>),
-    /// The requests to a broker whose host is silent, so that clients learn of it only by a timeout.
+    /// The requests to a broker whose host is silent, so that clients learn of it only by a
+    /// timeout.
     BlackHole(i32),
-    /// The requests to a broker that is killed, stopped or paused. Healing does not end this: only a restart or a resume does.
+    /// The requests to a broker that is killed, stopped or paused. Healing does not end this: only
+    /// a restart or a resume does.
     NotRunning(i32),
     AllBrokers,
     /// All clients: their program is killed, and is not at work again yet.
@@ -261,13 +269,15 @@ pub(crate) struct Work {
     pub(crate) acks: i16,
     /// A reader's next offset; −1 if it has not fetched since its program was restarted.
     pub(crate) position: i64,
-    /// The offset at which a reader last began to read: its first one, or the one to which it went back.
+    /// The offset at which a reader last began to read: its first one, or the one to which it went
+    /// back.
     pub(crate) started_from: Option<i64>,
     /// How often a reader went back to the same offset as the time before.
     pub(crate) rereads: u64,
     /// The highest offset that a reader has committed.
     pub(crate) committed: i64,
-    /// When it first committed that offset. A reader that is busy with one large fetch shows its progress only here.
+    /// When it first committed that offset. A reader that is busy with one large fetch shows its
+    /// progress only here.
     pub(crate) committed_at: Option<Millis>,
 }
 
@@ -315,6 +325,7 @@ pub struct RequestCounts {
     pub transactions: u64,
     /// Attempts to commit a transaction that the coordinator had already aborted.
     pub late_transaction_commits: u64,
-    /// Connections that a broker could not serve, for example because of a wrong security protocol or password. They are not in `total`.
+    /// Connections that a broker could not serve, for example because of a wrong security protocol
+    /// or password. They are not in `total`.
     pub rejections: u64,
 }

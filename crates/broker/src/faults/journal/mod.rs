@@ -1,8 +1,8 @@
 //! [`Journal`]: what a cluster did and saw, for scenarios and reports.
 //!
-//! The journal is off until a test starts it, and while it is off, a request costs only one atomic load. It has one entry for each batch,
-//! fetch or commit, never for a record. All its lists have a limit, and it counts what it drops. Handlers write to it through a
-//! [`JournalRecorder`].
+//! The journal is off until a test starts it, and while it is off, a request costs only one atomic
+//! load. It has one entry for each batch, fetch or commit, never for a record. All its lists have a
+//! limit, and it counts what it drops. Handlers write to it through a [`JournalRecorder`].
 
 mod events;
 mod trace;
@@ -19,8 +19,8 @@ use crate::tasks::Clock;
 
 pub(crate) use self::events::{
     ClientAction, ClientIndex, ClientRole, CoordinatorKey, FaultScope, JournalCopy, JournalEvent,
-    JournalPartition, JournalStatus, LastCommit, Millis, ResponseStatus, SeenAppend, SeenClient, SeenCommit,
-    SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
+    JournalPartition, JournalStatus, LastCommit, Millis, ResponseStatus, SeenAppend, SeenClient,
+    SeenCommit, SeenFault, SeenFetch, SeenLeader, SeenMember, SeenResponse, Work,
 };
 pub use self::events::{ClientName, RequestCounts};
 pub(crate) use self::trace::{AcknowledgementStatus, ConnectionTrace};
@@ -82,7 +82,9 @@ impl Journal {
         tracing::info!("a fault begins: {what}");
         let state = &mut *self.state.lock();
         state.last_fault += 1;
-        state.active_faults.insert(state.last_fault, SeenFault { what, scope, from: self.now(), to: None });
+        state
+            .active_faults
+            .insert(state.last_fault, SeenFault { what, scope, from: self.now(), to: None });
         state.last_fault
     }
 
@@ -90,7 +92,9 @@ impl Journal {
     pub(crate) fn end_faults(&self, matches: impl Fn(FaultNumber, &SeenFault) -> bool) {
         let mut ended = Vec::new();
         let mut state = self.state.lock();
-        for (_, fault) in state.active_faults.extract_if(.., |number, fault| matches(*number, fault)) {
+        for (_, fault) in
+            state.active_faults.extract_if(.., |number, fault| matches(*number, fault))
+        {
             ended.push(SeenFault { to: Some(self.now()), ..fault });
         }
         if self.is_on() && state.has_room(|state| state.ended_faults.len()) {
@@ -102,7 +106,12 @@ impl Journal {
         }
     }
 
-    pub(crate) fn record_leader(&self, partition: JournalPartition, leader: i32, is_internal: bool) {
+    pub(crate) fn record_leader(
+        &self,
+        partition: JournalPartition,
+        leader: i32,
+        is_internal: bool,
+    ) {
         let mut state = self.state.lock();
         if state.has_room(|state| state.leaders.len()) {
             state.leaders.push(SeenLeader { at: self.now(), partition, leader, is_internal });
@@ -114,7 +123,12 @@ impl Journal {
         if self.is_on() {
             let mut state = self.state.lock();
             state.push(
-                JournalEvent { at: self.now(), client: None, broker, action: ClientAction::Append(append) },
+                JournalEvent {
+                    at: self.now(),
+                    client: None,
+                    broker,
+                    action: ClientAction::Append(append),
+                },
                 None,
             );
         }
@@ -165,20 +179,26 @@ impl Journal {
         })
     }
 
-    fn connect(&self, mut name: ClientName, connection: &Arc<ConnectionTrace>) -> Option<ClientIndex> {
+    fn connect(
+        &self,
+        mut name: ClientName,
+        connection: &Arc<ConnectionTrace>,
+    ) -> Option<ClientIndex> {
         name.id = shorten(&name.id);
         let (now, state) = (self.now(), &mut *self.state.lock());
         // Some libraries send their name only on their first connection.
-        let is_same = |known: &ClientName| *known == name || (known.id == name.id && name.library.is_empty());
+        let is_same =
+            |known: &ClientName| *known == name || (known.id == name.id && name.library.is_empty());
         let index = state.clients.iter().position(|(client, _)| is_same(&client.name));
         if index.is_none() {
             if state.clients.len() >= MAX_CLIENTS {
                 state.dropped += 1;
                 return None;
             }
-            state
-                .clients
-                .push((SeenClient { name, first_request_at: now, ..Default::default() }, Vec::new()));
+            state.clients.push((
+                SeenClient { name, first_request_at: now, ..Default::default() },
+                Vec::new(),
+            ));
         }
         let index = index.unwrap_or(state.clients.len() - 1);
         let (_, connections) = state.clients.get_mut(index)?;
@@ -258,8 +278,13 @@ impl JournalState {
         let clients = self.clients.iter().map(|(client, connections)| {
             let ends = || connections.iter().map(|connection| connection.end.get());
             let is_connected = ends().any(|end| end.is_none());
-            let is_last_by_client = ends().flatten().max().is_some_and(|(_, is_by_client)| *is_by_client);
-            SeenClient { is_connected, has_ended: !is_connected && is_last_by_client, ..client.clone() }
+            let is_last_by_client =
+                ends().flatten().max().is_some_and(|(_, is_by_client)| *is_by_client);
+            SeenClient {
+                is_connected,
+                has_ended: !is_connected && is_last_by_client,
+                ..client.clone()
+            }
         });
         clients.collect()
     }
@@ -287,7 +312,10 @@ impl JournalRecorder {
         receipt: Option<Arc<AcknowledgementStatus>>,
     ) {
         let at = self.journal.now();
-        state.push(JournalEvent { at, client: Some(self.client), broker: self.broker, action }, receipt);
+        state.push(
+            JournalEvent { at, client: Some(self.client), broker: self.broker, action },
+            receipt,
+        );
     }
 
     fn work<'a>(
@@ -397,11 +425,14 @@ impl JournalRecorder {
     fn record_last_commit(&self, state: &mut JournalState, of: CoordinatorKey) {
         if state.commits.contains_key(&of) || state.has_room(|state| state.commits.len()) {
             let Self { client, broker, .. } = *self;
-            state.commits.insert(of.clone(), LastCommit { of, client, broker, at: self.journal.now() });
+            state
+                .commits
+                .insert(of.clone(), LastCommit { of, client, broker, at: self.journal.now() });
         }
     }
 
-    /// Records a request of a member. `must_leave` is false for a member that stays in its group on purpose, and for a request to leave.
+    /// Records a request of a member. `must_leave` is false for a member that stays in its group on
+    /// purpose, and for a request to leave.
     pub(crate) fn record_member(
         &self,
         group: &str,
@@ -410,7 +441,8 @@ impl JournalRecorder {
         must_leave: bool,
     ) {
         let (state, key) = (&mut *self.journal.state.lock(), (shorten(group), shorten(member_id)));
-        let (before, now) = (state.members.remove(&key).map(|(member, _)| member), self.journal.now());
+        let (before, now) =
+            (state.members.remove(&key).map(|(member, _)| member), self.journal.now());
         let before = before.as_ref();
         if before.is_none() && !state.has_room(|state| state.members.len()) {
             return;
@@ -496,7 +528,8 @@ mod tests {
         let recorder = journal.recorder(1, &Arc::default(), ClientName::default).unwrap();
         let partition = JournalPartition { topic: milena_protocol::Uuid([1; 16]), number: 0 };
         recorder.record_fetch(SeenFetch { partition, from: 0, to: 9, reads_committed: false });
-        for (offset, at) in [(0, None), (2, Some(20)), (2, Some(20)), (1, Some(20)), (3, Some(50))] {
+        for (offset, at) in [(0, None), (2, Some(20)), (2, Some(20)), (1, Some(20)), (3, Some(50))]
+        {
             tokio::time::advance(Duration::from_millis(10)).await;
             recorder.record_commit("g", true, false, vec![(partition, offset)]);
             assert_eq!(journal.status().work[0].committed_at, at, "{offset}");

@@ -24,7 +24,8 @@ impl ConnectionTrace {
         self.queued.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts responses that were written to the socket. A client that has closed its connection does not read them.
+    /// Counts responses that were written to the socket. A client that has closed its connection
+    /// does not read them.
     pub(crate) fn count_written(&self, responses: usize) {
         if !self.is_closed_by_client() {
             self.written.fetch_add(responses as u64, Ordering::Release);
@@ -75,7 +76,11 @@ impl AcknowledgementStatus {
             (false, _) if has_ended => ResponseStatus::Lost,
             (false, _) => ResponseStatus::Pending,
         };
-        SeenResponse { status, connection: Arc::as_ptr(&self.connection).addr(), number: self.response }
+        SeenResponse {
+            status,
+            connection: Arc::as_ptr(&self.connection).addr(),
+            number: self.response,
+        }
     }
 }
 

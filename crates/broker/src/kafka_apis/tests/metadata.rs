@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use milena_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use milena_protocol::messages::metadata_response::{
+    MetadataResponsePartition, MetadataResponseTopic,
+};
 use milena_protocol::messages::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milena_protocol::{ErrorCode, Uuid};
 
 use crate::authorizer::Rights;
 use crate::kafka_apis::metadata::MetadataQuery;
 use crate::metadata_cache::{
-    BrokerEndpoint, BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate, PartitionUpdate,
-    TopicUpdate,
+    BrokerEndpoint, BrokerInfo, LEADER_DURING_DELETE, MetadataCache, MetadataUpdate,
+    PartitionUpdate, TopicUpdate,
 };
 
 const INTERNAL: &str = "INTERNAL";
@@ -24,7 +26,11 @@ fn broker(id: u16, listeners: &[&str]) -> BrokerInfo {
         host: format!("host-{id}"),
         port: if *listener == INTERNAL { 1_000 + id } else { 2_000 + id },
     };
-    BrokerInfo { id: i32::from(id), rack: None, endpoints: listeners.iter().map(endpoint).collect() }
+    BrokerInfo {
+        id: i32::from(id),
+        rack: None,
+        endpoints: listeners.iter().map(endpoint).collect(),
+    }
 }
 
 fn partition(partition: i32, leader: i32) -> PartitionUpdate {
@@ -54,7 +60,10 @@ fn three_brokers() -> Vec<BrokerInfo> {
 fn cache() -> MetadataCache {
     let cache = MetadataCache::new("cluster");
     cache
-        .update(&update(three_brokers(), vec![topic("t", ID, vec![partition(0, 1), partition(1, 2)])]))
+        .update(&update(
+            three_brokers(),
+            vec![topic("t", ID, vec![partition(0, 1), partition(1, 2)])],
+        ))
         .unwrap();
     cache
 }
@@ -130,10 +139,12 @@ fn metadata_cache_02_update_replaces_brokers_and_merges_topics() {
 #[test]
 fn metadata_cache_03_last_deleted_partition_removes_the_topic() {
     let cache = cache();
-    let delete =
-        |number| update(three_brokers(), vec![topic("t", ID, vec![partition(number, LEADER_DURING_DELETE)])]);
+    let delete = |number| {
+        update(three_brokers(), vec![topic("t", ID, vec![partition(number, LEADER_DURING_DELETE)])])
+    };
     cache.update(&delete(0)).unwrap();
-    let left: Vec<i32> = topic_of(&cache, "t").partitions.iter().map(|p| p.partition_index).collect();
+    let left: Vec<i32> =
+        topic_of(&cache, "t").partitions.iter().map(|p| p.partition_index).collect();
     assert_eq!(left, [1]);
     assert!(cache.load().topic_by_id(ID).is_some());
 
@@ -141,7 +152,8 @@ fn metadata_cache_03_last_deleted_partition_removes_the_topic() {
     assert_eq!(topic_of(&cache, "t").error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert!(cache.load().topic_by_id(ID).is_none());
 
-    // A new topic with the same name has a new id, so a late deletion of the old topic does not remove it.
+    // A new topic with the same name has a new id, so a late deletion of the old topic does not
+    // remove it.
     let again = Uuid([2; 16]);
     cache.update(&update(three_brokers(), vec![topic("t", again, vec![partition(0, 1)])])).unwrap();
     cache.update(&delete(0)).unwrap();
@@ -153,7 +165,9 @@ fn metadata_cache_03_last_deleted_partition_removes_the_topic() {
 #[test]
 fn metadata_cache_04_dead_leader_is_not_available() {
     let cache = cache();
-    cache.update(&update(vec![broker(2, &[INTERNAL]), broker(3, &[INTERNAL])], Vec::new())).unwrap();
+    cache
+        .update(&update(vec![broker(2, &[INTERNAL]), broker(3, &[INTERNAL])], Vec::new()))
+        .unwrap();
     for version in 0..=13 {
         let response = partition_of(&cache, INTERNAL, version);
         assert_eq!(
@@ -196,20 +210,26 @@ fn metadata_cache_06_dead_replicas_are_listed_as_offline() {
     assert_eq!(response.offline_replicas, [1, 3]);
     // Clients of version 0 cannot handle a replica on an unknown broker.
     let response = partition_of(&cache, INTERNAL, 0);
-    assert_eq!((response.error_code, response.replica_nodes), (ErrorCode::REPLICA_NOT_AVAILABLE, vec![1, 2]));
+    assert_eq!(
+        (response.error_code, response.replica_nodes),
+        (ErrorCode::REPLICA_NOT_AVAILABLE, vec![1, 2])
+    );
 }
 
 #[test]
 fn metadata_cache_07_readers_see_consistent_snapshots() {
     let cache = Arc::new(cache());
     let kept = cache.snapshot();
-    // Each update sets the same leader epoch for both partitions. A reader with two different epochs would see a partial update.
+    // Each update sets the same leader epoch for both partitions. A reader with two different
+    // epochs would see a partial update.
     let writer = {
         let cache = cache.clone();
         std::thread::spawn(move || {
             for leader_epoch in 5..2_000 {
                 let at = |number| PartitionUpdate { leader_epoch, ..partition(number, 1) };
-                cache.update(&update(three_brokers(), vec![topic("t", ID, vec![at(0), at(1)])])).unwrap();
+                cache
+                    .update(&update(three_brokers(), vec![topic("t", ID, vec![at(0), at(1)])]))
+                    .unwrap();
             }
         })
     };
@@ -222,7 +242,11 @@ fn metadata_cache_07_readers_see_consistent_snapshots() {
         last = partitions[0].leader_epoch;
     }
     writer.join().unwrap();
-    assert_eq!(kept.topic("t").unwrap().partitions()[0].leader_epoch, 4, "a snapshot never changes");
+    assert_eq!(
+        kept.topic("t").unwrap().partitions()[0].leader_epoch,
+        4,
+        "a snapshot never changes"
+    );
     assert_eq!(cache.load().topic("t").unwrap().partition(1).unwrap().leader_epoch, 1_999);
 }
 

@@ -1,4 +1,5 @@
-//! Dead-letter queues (KIP-1191): copies rejected records, and records that have reached the delivery limit, to a topic.
+//! Dead-letter queues (KIP-1191): copies rejected records, and records that have reached the
+//! delivery limit, to a topic.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use milena_protocol::ErrorCode;
 use milena_protocol::messages::{
     CreatableTopicConfig, PartitionProduceData, ProduceRequest, TopicProduceData,
 };
-use milena_protocol::records::{BatchBuilder, Header, Record, RecordBatches, Seal, batch_size_upper_bound};
+use milena_protocol::records::{
+    BatchBuilder, Header, Record, RecordBatches, Seal, batch_size_upper_bound,
+};
 use milena_storage::AppendOrigin;
 use tokio::time::timeout;
 
@@ -66,10 +69,14 @@ impl DeadLetterQueue<'_> {
             } else {
                 "Offset delivery count exceeded the threshold."
             };
-            let (partition, delivery_count) = (share.key.partition.to_string(), delivery_count.to_string());
+            let (partition, delivery_count) =
+                (share.key.partition.to_string(), delivery_count.to_string());
             for offset in offsets.clone() {
-                let original =
-                    if with_content { find_record(&share.log, offset, &mut originals).await } else { None };
+                let original = if with_content {
+                    find_record(&share.log, offset, &mut originals).await
+                } else {
+                    None
+                };
                 let offset = offset.to_string();
                 let headers = [
                     Header::new("__dlq.errors.topic", share.log.name().topic.as_bytes()),
@@ -79,13 +86,17 @@ impl DeadLetterQueue<'_> {
                     Header::new("__dlq.errors.delivery.count", &delivery_count),
                     Header::new("__dlq.errors.message", message),
                 ];
-                // A record that is gone, or too large for the topic, is still reported by the headers.
-                let content =
-                    original.as_ref().map(|record| (record.key.as_deref(), record.value.as_deref()));
-                let content = content
-                    .filter(|(key, value)| batch_size_upper_bound(*key, *value, &headers) <= max_bytes);
+                // A record that is gone, or too large for the topic, is still reported by the
+                // headers.
+                let content = original
+                    .as_ref()
+                    .map(|record| (record.key.as_deref(), record.value.as_deref()));
+                let content = content.filter(|(key, value)| {
+                    batch_size_upper_bound(*key, *value, &headers) <= max_bytes
+                });
                 if with_content && content.is_none() {
-                    tracing::warn!(partition = %share.log.name(), offset, "the dead letter in {topic} has only headers: the record is deleted or too large");
+                    tracing::warn!(partition = %share.log.name(), offset, "the dead letter in {topic} has only headers: the record is deleted or \
+                        too large");
                 }
                 let (key, value) = content.unwrap_or_default();
                 if !batch.is_empty()
@@ -99,11 +110,17 @@ impl DeadLetterQueue<'_> {
         self.send(batch).await
     }
 
-    /// Checks that the topic is meant for dead letters, because the broker writes to it without an ACL. Creates it if that is allowed.
+    /// Checks that the topic is meant for dead letters, because the broker writes to it without an
+    /// ACL. Creates it if that is allowed.
     async fn check_topic(&self) -> Result<(), String> {
         let Self { broker, topic, .. } = *self;
-        let setting =
-            |name| broker.configs.broker_value(name).or_else(|| broker.config.get(name)).unwrap_or_default();
+        let setting = |name| {
+            broker
+                .configs
+                .broker_value(name)
+                .or_else(|| broker.config.get(name))
+                .unwrap_or_default()
+        };
         let prefix: String = setting("errors.deadletterqueue.topic.name.prefix");
         if !topic.starts_with(&prefix) {
             return Err(format!("its name must start with `{prefix}`"));
@@ -112,9 +129,10 @@ impl DeadLetterQueue<'_> {
             && setting(AUTO_CREATE).eq_ignore_ascii_case("true")
         {
             let mut wanted = auto_create::wanted(broker, topic);
-            wanted
-                .configs
-                .push(CreatableTopicConfig { name: TOPIC_ENABLE.to_owned(), value: Some(true.to_string()) });
+            wanted.configs.push(CreatableTopicConfig {
+                name: TOPIC_ENABLE.to_owned(),
+                value: Some(true.to_string()),
+            });
             auto_create::create_with(broker, vec![wanted]).await;
         }
         match broker.configs.load().topic_settings(topic).get(TOPIC_ENABLE) {
@@ -123,10 +141,12 @@ impl DeadLetterQueue<'_> {
         }
     }
 
-    /// Repeats the write while the topic is unavailable, because the group never delivers these records again.
+    /// Repeats the write while the topic is unavailable, because the group never delivers these
+    /// records again.
     async fn send(&self, batch: BatchBuilder) -> Result<(), String> {
         let Self { broker, share, topic } = *self;
-        let (records, mut retries) = (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
+        let (records, mut retries) =
+            (Bytes::from(batch.seal(Seal::default())), RetrySchedule::new());
         while let Err(error) = self.produce(records.clone()).await {
             if !error.is_retriable() {
                 return Err(error.to_string());
@@ -134,8 +154,12 @@ impl DeadLetterQueue<'_> {
             if retries.wait().await {
                 continue;
             }
-            share.check().map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
-            if broker.shares.settings(&share.key.group_id).dead_letter_topic.as_deref() != Some(topic) {
+            share
+                .check()
+                .map_err(|code| format!("{code}: the next leader of the partition copies them"))?;
+            if broker.shares.settings(&share.key.group_id).dead_letter_topic.as_deref()
+                != Some(topic)
+            {
                 return Err(format!("{error}, and the group no longer uses this topic"));
             }
             self.check_topic().await?;
@@ -148,8 +172,10 @@ impl DeadLetterQueue<'_> {
     /// Appends a batch with acks=all.
     async fn produce(&self, records: Bytes) -> Result<(), ErrorCode> {
         let Self { broker, share, topic } = *self;
-        let (snapshot, wait) = (broker.metadata_cache.snapshot(), broker.shares.config.write_timeout);
-        let partitions = snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
+        let (snapshot, wait) =
+            (broker.metadata_cache.snapshot(), broker.shares.config.write_timeout);
+        let partitions =
+            snapshot.topic(topic).and_then(|topic| i32::try_from(topic.partitions().len()).ok());
         let index = share.key.partition % partitions.unwrap_or(0).max(1);
         let leader = snapshot.leader(topic, index).ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
         if leader.id == broker.config.node_id {
@@ -168,10 +194,11 @@ impl DeadLetterQueue<'_> {
                 ..Default::default()
             }],
         };
-        let response = broker.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
-        let code = response
-            .ok()
-            .and_then(|response| Some(response.responses.first()?.partition_responses.first()?.error_code));
+        let response =
+            broker.share_channels.call(leader, BROKER_CLIENT_ID, PRODUCE_VERSION, &request).await;
+        let code = response.ok().and_then(|response| {
+            Some(response.responses.first()?.partition_responses.first()?.error_code)
+        });
         match code.unwrap_or(ErrorCode::NETWORK_EXCEPTION) {
             ErrorCode::NONE => Ok(()),
             error => Err(error),
@@ -182,21 +209,34 @@ impl DeadLetterQueue<'_> {
         let log = self.broker.replica_manager.partition(self.topic, index)?;
         let (origin, now_ms, now) =
             (AppendOrigin::Client, self.broker.clock.now_ms(), self.broker.replica_manager.now());
-        let append =
-            LeaderAppend { records, origin, check: None, led_since: None, acks_all: true, now_ms, now };
+        let append = LeaderAppend {
+            records,
+            origin,
+            check: None,
+            led_since: None,
+            acks_all: true,
+            now_ms,
+            now,
+        };
         let appended = log.append(append).await.map_err(|rejection| rejection.code)?;
         log.wait_for_replication(&appended).await
     }
 }
 
-/// Returns the record at `offset`, if it can be read. `rest` keeps the later records of its batch for the next call.
-async fn find_record(log: &Arc<Partition>, offset: i64, rest: &mut VecDeque<Record>) -> Option<Record> {
+/// Returns the record at `offset`, if it can be read. `rest` keeps the later records of its batch
+/// for the next call.
+async fn find_record(
+    log: &Arc<Partition>,
+    offset: i64,
+    rest: &mut VecDeque<Record>,
+) -> Option<Record> {
     if rest.back().is_none_or(|last| last.offset < offset) {
         let log = Arc::clone(log);
         let read = blocking(move || {
-            let batch = RecordBatches::new(log.reader().read(offset, 0, offset + 1, true).ok()?.records)
-                .next()?
-                .ok()?;
+            let batch =
+                RecordBatches::new(log.reader().read(offset, 0, offset + 1, true).ok()?.records)
+                    .next()?
+                    .ok()?;
             Some(batch.records(MAX_BATCH_INFLATED).ok()?.map_while(Result::ok).collect())
         });
         *rest = read.await.ok()??;

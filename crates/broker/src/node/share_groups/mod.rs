@@ -1,7 +1,7 @@
 //! The work for share groups that involves other brokers.
 //!
-//! Start with `partition_task`, which loads and saves the state of a `share_partition`. Every request for a share coordinator goes through the
-//! `persister`.
+//! Start with `partition_task`, which loads and saves the state of a `share_partition`. Every
+//! request for a share coordinator goes through the `persister`.
 
 mod dead_letters;
 mod offsets;

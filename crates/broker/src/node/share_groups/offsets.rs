@@ -1,4 +1,5 @@
-//! The requests that a share group's coordinator sends to the coordinators that store the group's state.
+//! The requests that a share group's coordinator sends to the coordinators that store the group's
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,10 @@ pub(crate) async fn apply_state_change(
     completed.await.receive().await
 }
 
-async fn send_change(persister: &StatePersister<'_>, change: &ShareStateChange) -> Result<(), ErrorCode> {
+async fn send_change(
+    persister: &StatePersister<'_>,
+    change: &ShareStateChange,
+) -> Result<(), ErrorCode> {
     let deleted = with_input(&change.deleted, Default::default());
     for result in persister.call::<DeleteShareGroupStateRequest>(deleted).await.into_values() {
         result?;
@@ -81,10 +85,13 @@ fn with_input<'a, T: Clone>(
 }
 
 /// Deletes a share group without members, with its state.
-pub(crate) async fn delete_share_group(broker: &BrokerContext, group_id: &str) -> Result<(), ErrorCode> {
-    let begun = broker
-        .groups
-        .submit_to_share_group(group_id, |context, id| share_state::begin_delete(context, id, None));
+pub(crate) async fn delete_share_group(
+    broker: &BrokerContext,
+    group_id: &str,
+) -> Result<(), ErrorCode> {
+    let begun = broker.groups.submit_to_share_group(group_id, |context, id| {
+        share_state::begin_delete(context, id, None)
+    });
     apply_state_change(broker, group_id, begun.await.receive().await?).await?;
     broker.groups.submit_to_share_group(group_id, share_state::delete_group).await.receive().await
 }
@@ -96,11 +103,13 @@ pub(crate) async fn describe_offsets(
     partitions: &BTreeSet<TopicIdPartition>,
 ) -> Result<BTreeMap<TopicIdPartition, DescribeShareGroupOffsetsResponsePartition>, ErrorCode> {
     let persister = StatePersister { broker, group_id };
-    let summaries =
-        persister.call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default())).await;
+    let summaries = persister
+        .call::<ReadShareGroupStateSummaryRequest>(with_input(partitions, Default::default()))
+        .await;
     let ends = high_watermarks(broker, partitions).await;
-    let existing =
-        summaries.into_iter().filter(|(_, summary)| *summary != Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+    let existing = summaries
+        .into_iter()
+        .filter(|(_, summary)| *summary != Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     let described = existing.map(|(key, summary)| {
         let summary = summary?;
         let complete = summary.start_offset.saturating_add(summary.delivery_complete_count.into());
@@ -128,8 +137,11 @@ async fn high_watermarks(
         let Some(topic) = snapshot.topic_by_id(id) else { continue };
         let Some(leader) = snapshot.leader(&topic.name, partition_index) else { continue };
         if leader.id != broker.config.node_id {
-            let partitions =
-                vec![ListOffsetsPartition { partition_index, timestamp: LATEST, ..Default::default() }];
+            let partitions = vec![ListOffsetsPartition {
+                partition_index,
+                timestamp: LATEST,
+                ..Default::default()
+            }];
             let asked = ListOffsetsTopic { name: topic.name.to_string(), partitions };
             leaders.entry(leader.id).or_insert((leader, Vec::new())).1.push(asked);
         } else if let Ok(log) = broker.replica_manager.partition(&topic.name, partition_index) {
@@ -138,12 +150,16 @@ async fn high_watermarks(
     }
     for (leader, topics) in leaders.into_values() {
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-        let response =
-            broker.share_channels.call(leader, BROKER_CLIENT_ID, LIST_OFFSETS_VERSION, &request).await;
+        let response = broker
+            .share_channels
+            .call(leader, BROKER_CLIENT_ID, LIST_OFFSETS_VERSION, &request)
+            .await;
         for listed in response.unwrap_or_default().topics {
             let Some(topic) = snapshot.topic(&listed.name) else { continue };
             let found = listed.partitions.iter().filter(|partition| partition.error_code.is_ok());
-            ends.extend(found.map(|partition| ((topic.id, partition.partition_index), partition.offset)));
+            ends.extend(
+                found.map(|partition| ((topic.id, partition.partition_index), partition.offset)),
+            );
         }
     }
     ends

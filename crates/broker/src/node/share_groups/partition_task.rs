@@ -13,7 +13,8 @@ use super::dead_letters::copy_dead_letters;
 use super::persister::StatePersister;
 use crate::configs::{ShareGroupSettings, ShareOffsetReset};
 use crate::coordinator::share::{
-    NO_START_OFFSET, OffsetRanges, SavedDelivery, StateOperation, from_state_batches, to_state_batches,
+    NO_START_OFFSET, OffsetRanges, SavedDelivery, StateOperation, from_state_batches,
+    to_state_batches,
 };
 use crate::metadata_cache::SHARE_STATE_TOPIC;
 use crate::node::context::BrokerContext;
@@ -29,9 +30,10 @@ pub(crate) fn attach(
 ) -> Result<ShareAttachment, ErrorCode> {
     let (attachment, is_new) = broker.shares.attach(group_id, log)?;
     if is_new {
-        broker
-            .request_tasks
-            .spawn(SharePartitionTask { broker: Arc::clone(broker), share: Arc::clone(&attachment.0) }.run());
+        broker.request_tasks.spawn(
+            SharePartitionTask { broker: Arc::clone(broker), share: Arc::clone(&attachment.0) }
+                .run(),
+        );
     }
     Ok(attachment)
 }
@@ -60,24 +62,29 @@ impl SharePartitionTask {
         self.broker.shares.settings(&self.share.key.group_id)
     }
 
-    /// Ends when the partition is unused and saved. The first write also saves a new start offset, before any record is delivered.
+    /// Ends when the partition is unused and saved. The first write also saves a new start offset,
+    /// before any record is delivered.
     async fn load_and_save(&self) -> Result<(), ErrorCode> {
         let (share, state_epoch) = (&self.share, self.load().await?);
         loop {
-            let needs_write = share
-                .wait_for(|state| (state.needs_write() || state.is_unused()).then(|| state.needs_write()));
+            let needs_write = share.wait_for(|state| {
+                (state.needs_write() || state.is_unused()).then(|| state.needs_write())
+            });
             if !needs_write.await && self.broker.shares.try_remove(share) {
                 return Ok(());
             }
-            let (version, attachments, (start_offset, changes)) = share
-                .update(|state| (state.records.version(), state.attachments, state.records.take_changes()));
+            let (version, attachments, (start_offset, changes)) = share.update(|state| {
+                (state.records.version(), state.attachments, state.records.take_changes())
+            });
             self.call::<WriteShareGroupStateRequest>(|write| {
                 (write.state_epoch, write.leader_epoch) = (state_epoch, share.leader_epoch);
                 write.start_offset = start_offset;
                 write.state_batches = to_state_batches!(write_share_group_state_request, changes);
             })
             .await?;
-            share.update(|state| (state.saved_version, state.confirmed_attachments) = (version, attachments));
+            share.update(|state| {
+                (state.saved_version, state.confirmed_attachments) = (version, attachments)
+            });
         }
     }
 
@@ -88,10 +95,13 @@ impl SharePartitionTask {
         }
         loop {
             let saved = self
-                .call::<ReadShareGroupStateRequest>(|read| read.leader_epoch = self.share.leader_epoch)
+                .call::<ReadShareGroupStateRequest>(|read| {
+                    read.leader_epoch = self.share.leader_epoch
+                })
                 .await?;
             let deliveries = from_state_batches!(saved.state_batches);
-            let saved_end = deliveries.iter().last().map_or(saved.start_offset, |(offsets, _)| offsets.end);
+            let saved_end =
+                deliveries.iter().last().map_or(saved.start_offset, |(offsets, _)| offsets.end);
             let log_end = self.share.log.reader().log_end_offset();
             if saved_end <= log_end {
                 let start_offset = match saved.start_offset {
@@ -120,13 +130,17 @@ impl SharePartitionTask {
             ShareOffsetReset::Earliest => Ok(earliest),
             ShareOffsetReset::Latest => {
                 if latest > earliest {
-                    tracing::info!(group_id, partition = %log.name(), "the share group skips the existing records, because its share.auto.offset.reset is latest");
+                    tracing::info!(group_id, partition = %log.name(), "the share group skips the existing records, because its \
+                        share.auto.offset.reset is latest");
                 }
                 Ok(latest)
             }
             ShareOffsetReset::ByDuration(age) => {
-                let since_ms =
-                    self.broker.clock.now_ms().saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
+                let since_ms = self
+                    .broker
+                    .clock
+                    .now_ms()
+                    .saturating_sub(age.as_millis().try_into().unwrap_or(i64::MAX));
                 match blocking(move || log.reader().offset_for_timestamp(since_ms.max(0))).await {
                     Ok(Ok(found)) => Ok(found.map_or(latest, |found| found.offset.min(latest))),
                     _ => Err(ErrorCode::KAFKA_STORAGE_ERROR),
@@ -135,7 +149,8 @@ impl SharePartitionTask {
         }
     }
 
-    /// Repeats a request until the share coordinator answers, or this broker is no longer the leader.
+    /// Repeats a request until the share coordinator answers, or this broker is no longer the
+    /// leader.
     async fn call<R: StateOperation>(
         &self,
         fill: impl FnOnce(&mut R::Input),
@@ -146,8 +161,10 @@ impl SharePartitionTask {
         loop {
             self.share.check()?;
             // Boxed, so that the task of an idle partition is small.
-            let mut results =
-                Box::pin(persister.call::<R>([((key.topic_id, key.partition), input.clone())].into())).await;
+            let mut results = Box::pin(
+                persister.call::<R>([((key.topic_id, key.partition), input.clone())].into()),
+            )
+            .await;
             match results.pop_first() {
                 // Deliver no more records while their acknowledgements cannot be saved.
                 None | Some((_, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))) => {
@@ -161,9 +178,12 @@ impl SharePartitionTask {
     async fn expire_locks(&self) -> Infallible {
         loop {
             let at = self.share.wait_for(|state| state.records.next_expiry()).await;
-            let moved = self.share.wait_for(|state| (state.records.next_expiry() != Some(at)).then_some(()));
+            let moved = self
+                .share
+                .wait_for(|state| (state.records.next_expiry() != Some(at)).then_some(()));
             if timeout_at(at, moved).await.is_err() {
-                self.share.update(|state| state.records.expire_locks(Instant::now(), &self.settings()));
+                self.share
+                    .update(|state| state.records.expire_locks(Instant::now(), &self.settings()));
             }
         }
     }
@@ -171,11 +191,14 @@ impl SharePartitionTask {
     async fn archive_dead_letters(&self) -> Infallible {
         loop {
             let letters = self.share.wait_for(|state| {
-                Some(Vec::from_iter(state.records.dead_letters())).filter(|letters| !letters.is_empty())
+                Some(Vec::from_iter(state.records.dead_letters()))
+                    .filter(|letters| !letters.is_empty())
             });
             let letters = letters.await;
             Box::pin(copy_dead_letters(&self.broker, &self.share, &letters)).await;
-            self.share.update(|state| letters.into_iter().for_each(|letters| state.records.archive(letters)));
+            self.share.update(|state| {
+                letters.into_iter().for_each(|letters| state.records.archive(letters))
+            });
         }
     }
 }

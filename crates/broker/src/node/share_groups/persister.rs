@@ -7,7 +7,9 @@ use milena_protocol::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use crate::coordinator::group::TopicIdPartition;
-use crate::coordinator::share::{SharePartitionKey, StateOperation, StateResults, submit_state_request};
+use crate::coordinator::share::{
+    SharePartitionKey, StateOperation, StateResults, submit_state_request,
+};
 use crate::metadata_cache::SHARE_STATE_TOPIC;
 use crate::network::BROKER_CLIENT_ID;
 use crate::node::context::BrokerContext;
@@ -40,7 +42,8 @@ pub(super) struct StatePersister<'a> {
 }
 
 impl StatePersister<'_> {
-    /// Returns a result for each partition. It is COORDINATOR_NOT_AVAILABLE if the tries ran out; the request may then still take effect.
+    /// Returns a result for each partition. It is COORDINATOR_NOT_AVAILABLE if the tries ran out;
+    /// the request may then still take effect.
     pub(super) async fn call<R: StateOperation>(
         &self,
         mut parts: BTreeMap<TopicIdPartition, R::Input>,
@@ -60,21 +63,29 @@ impl StatePersister<'_> {
                 }
             }
             if parts.is_empty() || !retries.wait().await {
-                results.extend(parts.into_keys().map(|key| (key, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))));
+                results.extend(
+                    parts.into_keys().map(|key| (key, Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))),
+                );
                 return results;
             }
         }
     }
 
     /// Sends one request to each broker. Partitions without a response have no result.
-    async fn send<R: StateOperation>(&self, parts: &BTreeMap<TopicIdPartition, R::Input>) -> StateResults<R> {
+    async fn send<R: StateOperation>(
+        &self,
+        parts: &BTreeMap<TopicIdPartition, R::Input>,
+    ) -> StateResults<R> {
         let Self { broker, group_id } = *self;
         let snapshot = broker.metadata_cache.snapshot();
         let mut brokers = BTreeMap::new();
         for (key, input) in parts {
-            let number =
-                broker.share_coordinator.partition_for(&SharePartitionKey::new(group_id, *key).to_string());
-            if let Some(coordinator) = number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number)) {
+            let number = broker
+                .share_coordinator
+                .partition_for(&SharePartitionKey::new(group_id, *key).to_string());
+            if let Some(coordinator) =
+                number.and_then(|number| snapshot.leader(SHARE_STATE_TOPIC, number))
+            {
                 brokers
                     .entry(coordinator.id)
                     .or_insert((coordinator, Vec::new()))
@@ -87,8 +98,10 @@ impl StatePersister<'_> {
             let request = R::from_parts(group_id, parts);
             if coordinator.id == broker.config.node_id {
                 results.extend(submit_state_request(&broker.share_coordinator, &request).await);
-            } else if let Ok(response) =
-                broker.share_channels.call(coordinator, BROKER_CLIENT_ID, R::VERSIONS.max, &request).await
+            } else if let Ok(response) = broker
+                .share_channels
+                .call(coordinator, BROKER_CLIENT_ID, R::VERSIONS.max, &request)
+                .await
             {
                 results.extend(R::from_response(response));
             }

@@ -13,7 +13,8 @@ use crate::node::context::BrokerContext;
 use crate::replica_manager::{Partition, error_code};
 use crate::tasks::blocking;
 
-/// Every share.coordinator.state.topic.prune.interval.ms, prunes the partitions that this broker leads, if they have grown.
+/// Every share.coordinator.state.topic.prune.interval.ms, prunes the partitions that this broker
+/// leads, if they have grown.
 pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     let mut pruned_ends = BTreeMap::new();
     loop {
@@ -33,16 +34,24 @@ pub(crate) async fn prune_state_topic(broker: Arc<BrokerContext>) {
     }
 }
 
-/// Writes a snapshot of each state, and deletes all records before them. Returns the old log end offset plus the number of snapshots, so
-/// that the caller can tell whether anything else has been written since.
-async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> Result<i64, ErrorCode> {
+/// Writes a snapshot of each state, and deletes all records before them. Returns the old log end
+/// offset plus the number of snapshots, so that the caller can tell whether anything else has been
+/// written since.
+async fn prune(
+    broker: &BrokerContext,
+    log: Arc<Partition>,
+    led_since: i32,
+) -> Result<i64, ErrorCode> {
     let replaced_end = log.reader().log_end_offset();
     let (mut pruned_end, mut last) = (replaced_end, None);
     loop {
-        let written =
-            broker.share_coordinator.submit(log.name().partition, OperationKey::All, |context, to| {
+        let written = broker.share_coordinator.submit(
+            log.name().partition,
+            OperationKey::All,
+            |context, to| {
                 snapshot_after(context, to, last);
-            });
+            },
+        );
         let mut keys = written.await.receive().await?;
         pruned_end += keys.len() as i64;
         last = keys.pop();
@@ -50,12 +59,14 @@ async fn prune(broker: &BrokerContext, log: Arc<Partition>, led_since: i32) -> R
             break;
         }
     }
-    // Stop if this broker has lost the leadership meanwhile, because it may then have truncated the log to before `replaced_end`.
+    // Stop if this broker has lost the leadership meanwhile, because it may then have truncated the
+    // log to before `replaced_end`.
     if log.leads_since() != Some(led_since) {
         return Err(ErrorCode::NOT_COORDINATOR);
     }
     let deleted = blocking(move || {
-        // Flush the snapshots first. Otherwise a power failure could lose the snapshots after the old records are gone.
+        // Flush the snapshots first. Otherwise a power failure could lose the snapshots after the
+        // old records are gone.
         let end = log.reader().log_end_offset();
         log.log().log().lock().flush(end).map_err(|error| error_code(&error))?;
         log.delete_records(replaced_end).and(Ok(pruned_end))

@@ -48,7 +48,8 @@ enum RecordState {
 pub(crate) struct AcknowledgedRanges(Vec<(Range<i64>, i8)>);
 
 impl AcknowledgedRanges {
-    /// Reads batches. Each has its first and last offset, and one type for all offsets or one for each.
+    /// Reads batches. Each has its first and last offset, and one type for all offsets or one for
+    /// each.
     pub(crate) fn parse<'a>(
         batches: impl Iterator<Item = (i64, i64, &'a [i8])>,
         may_renew: bool,
@@ -155,7 +156,8 @@ impl InFlightRecords {
         })
     }
 
-    /// Returns the end of the delivery window. No record at or above it is delivered, which limits the locks and the size of the state.
+    /// Returns the end of the delivery window. No record at or above it is delivered, which limits
+    /// the locks and the size of the state.
     fn window_end(&self, settings: &ShareGroupSettings) -> i64 {
         self.start_offset.saturating_add(settings.max_locks)
     }
@@ -191,7 +193,11 @@ impl InFlightRecords {
         let parts = batches.iter().flat_map(|batch| {
             let available = self.available(batch.start..batch.end.min(self.window_end(settings)));
             available.map(|(offsets, count)| {
-                (offsets, count, suspect_limit(batch.end - batch.start, count, settings.delivery_limit))
+                (
+                    offsets,
+                    count,
+                    suspect_limit(batch.end - batch.start, count, settings.delivery_limit),
+                )
             })
         });
         for (offsets, count, suspects) in parts {
@@ -204,7 +210,8 @@ impl InFlightRecords {
                 (offsets.start, offsets.start + records - 1, count.saturating_add(1));
             match acquired.last_mut() {
                 Some(last)
-                    if (last.last_offset + 1, last.delivery_count) == (first_offset, delivery_count) =>
+                    if (last.last_offset + 1, last.delivery_count)
+                        == (first_offset, delivery_count) =>
                 {
                     last.last_offset = last_offset;
                 }
@@ -212,14 +219,16 @@ impl InFlightRecords {
             }
             missing = if suspects.is_some() { 0 } else { missing - records };
         }
-        let locked = RecordState::Acquired { owner: limit.owner, until: now + settings.lock_duration };
+        let locked =
+            RecordState::Acquired { owner: limit.owner, until: now + settings.lock_duration };
         for records in &acquired {
             self.set(records.first_offset..records.last_offset + 1, locked, records.delivery_count);
         }
         acquired
     }
 
-    /// Archives the Available records among offsets that have nothing to deliver: markers, and deleted, compacted or aborted records.
+    /// Archives the Available records among offsets that have nothing to deliver: markers, and
+    /// deleted, compacted or aborted records.
     pub(super) fn skip(&mut self, offsets: Range<i64>) {
         for (offsets, count) in self.available(offsets).collect::<Vec<_>>() {
             self.set(offsets, RecordState::Archived, count);
@@ -236,8 +245,11 @@ impl InFlightRecords {
     ) -> Result<(), ErrorCode> {
         self.expire_locks(now, settings);
         let mut changes = Vec::new();
-        // As in Kafka, records that the whole group has passed are ignored, so a late or repeated acknowledgement of them succeeds.
-        for (offsets, kind) in ranges.0.iter().filter(|(offsets, _)| offsets.end > self.start_offset) {
+        // As in Kafka, records that the whole group has passed are ignored, so a late or repeated
+        // acknowledgement of them succeeds.
+        for (offsets, kind) in
+            ranges.0.iter().filter(|(offsets, _)| offsets.end > self.start_offset)
+        {
             for (offsets, (state, count)) in
                 self.records.split(offsets.start.max(self.start_offset)..offsets.end)
             {
@@ -263,19 +275,29 @@ impl InFlightRecords {
         self.records.iter().any(|(_, (state, _))| state.is_locked_by(owner))
     }
 
-    pub(super) fn release_locks_of(&mut self, owner: ShareSessionId, settings: &ShareGroupSettings) {
+    pub(super) fn release_locks_of(
+        &mut self,
+        owner: ShareSessionId,
+        settings: &ShareGroupSettings,
+    ) {
         self.release(|state| state.is_locked_by(owner), settings);
     }
 
     pub(crate) fn expire_locks(&mut self, now: Instant, settings: &ShareGroupSettings) {
         if self.next_expiry.is_some_and(|at| at <= now) {
             self.release(|state| state.locked_until().is_some_and(|until| until <= now), settings);
-            self.next_expiry = self.records.iter().filter_map(|(_, (state, _))| state.locked_until()).min();
+            self.next_expiry =
+                self.records.iter().filter_map(|(_, (state, _))| state.locked_until()).min();
         }
     }
 
-    fn release(&mut self, is_released: impl Fn(RecordState) -> bool, settings: &ShareGroupSettings) {
-        let released: Vec<_> = self.records.iter().filter(|(_, (state, _))| is_released(*state)).collect();
+    fn release(
+        &mut self,
+        is_released: impl Fn(RecordState) -> bool,
+        settings: &ShareGroupSettings,
+    ) {
+        let released: Vec<_> =
+            self.records.iter().filter(|(_, (state, _))| is_released(*state)).collect();
         for (offsets, (_, count)) in released {
             self.set(offsets, RecordState::released(count, settings), count);
         }
@@ -313,9 +335,12 @@ impl InFlightRecords {
     }
 
     fn advance_start_offset(&mut self) {
-        let is_complete = |state| matches!(state, RecordState::Acknowledged | RecordState::Archived);
-        let complete =
-            self.records.split(self.start_offset..i64::MAX).take_while(|(_, (state, _))| is_complete(*state));
+        let is_complete =
+            |state| matches!(state, RecordState::Acknowledged | RecordState::Archived);
+        let complete = self
+            .records
+            .split(self.start_offset..i64::MAX)
+            .take_while(|(_, (state, _))| is_complete(*state));
         if let Some((offsets, _)) = complete.last() {
             self.start_offset = offsets.end;
             self.records.clear_before(offsets.end);
@@ -326,11 +351,19 @@ impl InFlightRecords {
 
 impl RecordState {
     fn released(count: i16, settings: &ShareGroupSettings) -> Self {
-        if count < settings.delivery_limit { Self::Available } else { Self::failed(false, settings) }
+        if count < settings.delivery_limit {
+            Self::Available
+        } else {
+            Self::failed(false, settings)
+        }
     }
 
     fn failed(is_rejected: bool, settings: &ShareGroupSettings) -> Self {
-        if settings.dead_letter_topic.is_some() { Self::Archiving { is_rejected } } else { Self::Archived }
+        if settings.dead_letter_topic.is_some() {
+            Self::Archiving { is_rejected }
+        } else {
+            Self::Archived
+        }
     }
 
     fn is_locked_by(self, session: ShareSessionId) -> bool {
@@ -342,13 +375,16 @@ impl RecordState {
     }
 }
 
-/// Returns how many records of a batch are delivered together after `count` failed deliveries; None if there is no limit yet.
+/// Returns how many records of a batch are delivered together after `count` failed deliveries; None
+/// if there is no limit yet.
 ///
-/// One record that crashes its consumer must not use up the delivery attempts of the other records in its batch (behaviour share_24).
+/// One record that crashes its consumer must not use up the delivery attempts of the other records
+/// in its batch (behaviour share_24).
 pub(super) fn suspect_limit(batch_records: i64, count: i16, delivery_limit: i16) -> Option<i64> {
-    let halvings =
-        u32::try_from(count.saturating_sub((delivery_limit + 1) / 2)).ok().filter(|_| delivery_limit > 2)?
-            + 1;
+    let halvings = u32::try_from(count.saturating_sub((delivery_limit + 1) / 2))
+        .ok()
+        .filter(|_| delivery_limit > 2)?
+        + 1;
     Some(if count >= delivery_limit - 1 {
         1
     } else {

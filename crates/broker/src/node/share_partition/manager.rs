@@ -46,7 +46,10 @@ impl SharePartitionManager {
     }
 
     /// Opens a session, and closes the member's previous one.
-    pub(crate) fn open_session(&self, key: ShareSessionKey) -> Result<Arc<ShareSession>, ErrorCode> {
+    pub(crate) fn open_session(
+        &self,
+        key: ShareSessionKey,
+    ) -> Result<Arc<ShareSession>, ErrorCode> {
         let mut sessions = self.sessions.lock();
         if sessions.len() >= self.config.max_sessions && !sessions.contains_key(&key) {
             return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
@@ -66,7 +69,8 @@ impl SharePartitionManager {
         key: &ShareSessionKey,
         epoch: i32,
     ) -> Result<Arc<ShareSession>, ErrorCode> {
-        let session = self.sessions.lock().get(key).cloned().ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
+        let session =
+            self.sessions.lock().get(key).cloned().ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
         session.advance_epoch(epoch).map(|()| session)
     }
 
@@ -79,8 +83,8 @@ impl SharePartitionManager {
         session.close(&self.settings(&session.group_id));
     }
 
-    /// Attaches a session to a share partition. Also returns whether the share partition was just created, in which case the caller must
-    /// start its task.
+    /// Attaches a session to a share partition. Also returns whether the share partition was just
+    /// created, in which case the caller must start its task.
     pub(crate) fn attach(
         &self,
         group_id: &str,
@@ -97,7 +101,8 @@ impl SharePartitionManager {
         Ok((ShareAttachment::new(share), true))
     }
 
-    /// Removes a partition that has failed or is unused. Returns false if a session has just attached to it.
+    /// Removes a partition that has failed or is unused. Returns false if a session has just
+    /// attached to it.
     pub(crate) fn try_remove(&self, share: &Arc<SharePartition>) -> bool {
         let mut partitions = self.partitions.lock();
         let is_removed = share.update(|state| state.error.is_some() || state.is_unused());

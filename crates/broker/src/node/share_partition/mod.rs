@@ -1,8 +1,10 @@
-//! What the leader of a partition does for share groups (KIP-932): it locks records for members, and applies their acknowledgements.
+//! What the leader of a partition does for share groups (KIP-932): it locks records for members,
+//! and applies their acknowledgements.
 //!
-//! A change takes effect in memory at once. The partition's task in `node/share_groups/` writes it to the share coordinator, together with
-//! all other changes since the last write, until it succeeds or is fenced. So nothing is ever rolled back. Members get their response after
-//! the write.
+//! A change takes effect in memory at once. The partition's task in `node/share_groups/` writes it
+//! to the share coordinator, together with all other changes since the last write, until it
+//! succeeds or is fenced. So nothing is ever rolled back. Members get their response after the
+//! write.
 //!
 //! Lock order: a session, the partitions of the manager, a share partition.
 //!

@@ -19,11 +19,13 @@ pub(crate) struct SharePartition {
     pub(crate) log: Arc<Partition>,
     /// The epoch in which this broker became the leader.
     pub(crate) leader_epoch: i32,
-    /// Held from reading the log to locking its records, so that two fetches do not read the same ones.
+    /// Held from reading the log to locking its records, so that two fetches do not read the same
+    /// ones.
     pub(super) fetch_lock: tokio::sync::Mutex<()>,
     state: Mutex<SharePartitionState>,
     /// Wakes the partition's task, and acknowledgements that wait for its write.
-    /// A watch channel would wake its waiters in random order, and a simulation could not be repeated.
+    /// A watch channel would wake its waiters in random order, and a simulation could not be
+    /// repeated.
     changes: Notify,
     fetches: Arc<Watchers>,
 }
@@ -34,9 +36,11 @@ pub(crate) struct SharePartitionState {
     /// The version of `records` that the share coordinator has replicated.
     pub(crate) saved_version: u64,
     pub(crate) sessions: usize,
-    /// How many times sessions have attached. The group may have been empty before each time, so its offsets may have been altered.
+    /// How many times sessions have attached. The group may have been empty before each time, so
+    /// its offsets may have been altered.
     pub(crate) attachments: u64,
-    /// The value of `attachments` before the share coordinator last confirmed this state. Fetches wait while it is lower.
+    /// The value of `attachments` before the share coordinator last confirmed this state. Fetches
+    /// wait while it is lower.
     pub(crate) confirmed_attachments: u64,
     /// Why this state is no longer valid.
     pub(crate) error: Option<ErrorCode>,
@@ -84,7 +88,8 @@ impl SharePartition {
         }
     }
 
-    /// Checks that this broker is still the leader, and that the share coordinator has not fenced it.
+    /// Checks that this broker is still the leader, and that the share coordinator has not fenced
+    /// it.
     pub(crate) fn check(&self) -> Result<(), ErrorCode> {
         if self.log.leads_since() != Some(self.leader_epoch) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -94,11 +99,19 @@ impl SharePartition {
 
     /// The offset up to which the group may read.
     pub(super) fn readable_end(&self, settings: &ShareGroupSettings) -> i64 {
-        if settings.is_read_committed { self.log.last_stable_offset() } else { self.log.high_watermark() }
+        if settings.is_read_committed {
+            self.log.last_stable_offset()
+        } else {
+            self.log.high_watermark()
+        }
     }
 
     /// Returns the offsets that the next fetch reads, if there are any.
-    pub(crate) fn next_fetch(&self, max_records: i64, settings: &ShareGroupSettings) -> Option<Range<i64>> {
+    pub(crate) fn next_fetch(
+        &self,
+        max_records: i64,
+        settings: &ShareGroupSettings,
+    ) -> Option<Range<i64>> {
         let end = self.readable_end(settings);
         let state = self.state.lock();
         state
@@ -158,7 +171,8 @@ pub(crate) struct PendingSave {
 }
 
 impl PendingSave {
-    /// Waits until the acknowledgements are replicated. After an error, they may have been saved or not.
+    /// Waits until the acknowledgements are replicated. After an error, they may have been saved or
+    /// not.
     pub(crate) async fn wait(self, deadline: Instant) -> ErrorCode {
         let outcome = self.partition.wait_for(|state| {
             let saved = (state.saved_version >= self.version).then_some(ErrorCode::NONE);

@@ -16,9 +16,11 @@ use super::session::ShareSession;
 use crate::configs::ShareGroupSettings;
 use crate::tasks::{ClientMemory, MemoryReservation, blocking};
 
-/// The largest read from one partition, unless its first batch is larger. ShareFetch has no such limit of its own.
+/// The largest read from one partition, unless its first batch is larger. ShareFetch has no such
+/// limit of its own.
 const PARTITION_MAX_BYTES: usize = 1024 * 1024;
-/// Reads up to this size run on the current thread, because copying the data is faster than switching to a blocking thread.
+/// Reads up to this size run on the current thread, because copying the data is faster than
+/// switching to a blocking thread.
 const SMALL_READ_BYTES: u64 = 128 * 1024;
 
 /// The result for one partition.
@@ -47,18 +49,22 @@ impl ShareReader<'_> {
         self.reservation.is_some() && (self.limit.max_records <= 0 || self.max_bytes == 0)
     }
 
-    pub(crate) async fn read(&mut self, share: &Arc<SharePartition>) -> Result<ShareRead, ErrorCode> {
+    pub(crate) async fn read(
+        &mut self,
+        share: &Arc<SharePartition>,
+    ) -> Result<ShareRead, ErrorCode> {
         let mut reserved = None;
         loop {
             let fetching = share.fetch_lock.lock().await;
             let Some(wanted) = share.next_fetch(self.limit.max_records, self.settings) else {
                 return Ok(ShareRead::Again);
             };
-            let mut memory = reserved
-                .take()
-                .unwrap_or_else(|| self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES)));
+            let mut memory = reserved.take().unwrap_or_else(|| {
+                self.memory.reserve_free(self.max_bytes.min(PARTITION_MAX_BYTES))
+            });
             let read = read_log(share, wanted.clone(), self.settings, memory.bytes()).await;
-            // Check that this broker is still the leader, which proves that the log was not truncated during the read.
+            // Check that this broker is still the leader, which proves that the log was not
+            // truncated during the read.
             share.check()?;
             let (data, aborted) = read?;
             if data.first_offset > wanted.start {
@@ -72,7 +78,8 @@ impl ShareReader<'_> {
             if data.first_batch_bytes <= memory.bytes() || self.reservation.is_some() {
                 return Ok(ShareRead::Nothing);
             }
-            // The first batch of a response may exceed the limits (KIP-74). Hold nothing while waiting for its memory.
+            // The first batch of a response may exceed the limits (KIP-74). Hold nothing while
+            // waiting for its memory.
             drop((fetching, memory));
             reserved = Some(self.memory.reserve(data.first_batch_bytes).await);
         }
@@ -85,18 +92,26 @@ impl ShareReader<'_> {
         aborted: &[AbortedTxn],
         memory: MemoryReservation,
     ) -> ShareRead {
-        let headers: Vec<_> =
-            RecordBatches::new(data.records.clone()).map_while(|batch| Some(*batch.ok()?.header())).collect();
-        let Some(end) = headers.last().map(BatchHeader::next_offset) else { return ShareRead::Nothing };
+        let headers: Vec<_> = RecordBatches::new(data.records.clone())
+            .map_while(|batch| Some(*batch.ok()?.header()))
+            .collect();
+        let Some(end) = headers.last().map(BatchHeader::next_offset) else {
+            return ShareRead::Nothing;
+        };
         let is_delivered = |batch: &&BatchHeader| {
-            let mut of_producer = aborted.iter().filter(|aborted| aborted.producer_id == batch.producer_id);
+            let mut of_producer =
+                aborted.iter().filter(|aborted| aborted.producer_id == batch.producer_id);
             batch.record_count > 0
                 && !batch.attributes.is_control()
-                && !of_producer
-                    .any(|aborted| (aborted.first_offset..aborted.last_offset).contains(&batch.base_offset))
+                && !of_producer.any(|aborted| {
+                    (aborted.first_offset..aborted.last_offset).contains(&batch.base_offset)
+                })
         };
-        let batches: Vec<_> =
-            headers.iter().filter(is_delivered).map(|batch| batch.base_offset..batch.next_offset()).collect();
+        let batches: Vec<_> = headers
+            .iter()
+            .filter(is_delivered)
+            .map(|batch| batch.base_offset..batch.next_offset())
+            .collect();
         let acquired = share.update(|state| {
             let mut next = data.first_offset;
             for batch in batches.iter().chain([&(end..end)]) {
@@ -114,14 +129,17 @@ impl ShareReader<'_> {
         };
         let before = headers.iter().take_while(|batch| batch.last_offset() < first.first_offset);
         let through = headers.iter().take_while(|batch| batch.base_offset <= last.last_offset);
-        let bytes: Range<usize> =
-            before.map(BatchHeader::size_in_bytes).sum()..through.map(BatchHeader::size_in_bytes).sum();
+        let bytes: Range<usize> = before.map(BatchHeader::size_in_bytes).sum()
+            ..through.map(BatchHeader::size_in_bytes).sum();
         self.max_bytes = self.max_bytes.saturating_sub(bytes.len());
-        self.limit.max_records -=
-            acquired.iter().map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
+        self.limit.max_records -= acquired
+            .iter()
+            .map(|records| records.last_offset - records.first_offset + 1)
+            .sum::<i64>();
         self.limit.has_records = true;
         if suspect_limit(1, first.delivery_count - 1, self.settings.delivery_limit).is_some() {
-            // A record that crashes its consumer must not use up the delivery attempts of records in other partitions either.
+            // A record that crashes its consumer must not use up the delivery attempts of records
+            // in other partitions either.
             self.limit.max_records = 0;
         }
         match &mut self.reservation {
@@ -132,19 +150,24 @@ impl ShareReader<'_> {
     }
 }
 
-/// Reads the batches with these offsets. If retention or compaction has removed the first ones, `first_offset` is after them.
-/// For `read_committed`, also returns the aborted transactions among them.
+/// Reads the batches with these offsets. If retention or compaction has removed the first ones,
+/// `first_offset` is after them. For `read_committed`, also returns the aborted transactions among
+/// them.
 async fn read_log(
     share: &SharePartition,
     wanted: Range<i64>,
     settings: &ShareGroupSettings,
     max_bytes: usize,
 ) -> Result<(FetchData, Vec<AbortedTxn>), ErrorCode> {
-    let (readable_end, is_read_committed) = (share.readable_end(settings), settings.is_read_committed);
+    let (readable_end, is_read_committed) =
+        (share.readable_end(settings), settings.is_read_committed);
     let log = share.log.reader().view();
     crate::tasks::preemption_point();
-    let is_small =
-        share.log.reader().recent_bytes_from(wanted.start).is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
+    let is_small = share
+        .log
+        .reader()
+        .recent_bytes_from(wanted.start)
+        .is_some_and(|bytes| bytes <= SMALL_READ_BYTES);
     let read = move || -> milena_storage::Result<_> {
         let start = log.log_start_offset();
         if wanted.start < start {
@@ -154,12 +177,15 @@ async fn read_log(
         if data.first_batch_bytes == 0 {
             data = log.read(wanted.start, 0, readable_end, false)?;
         }
-        let aborted =
-            is_read_committed.then(|| log.aborted_transactions(data.first_offset, data.next_offset));
+        let aborted = is_read_committed
+            .then(|| log.aborted_transactions(data.first_offset, data.next_offset));
         Ok((data, aborted.unwrap_or_default()))
     };
-    let read =
-        if is_small { read() } else { blocking(read).await.or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))? };
+    let read = if is_small {
+        read()
+    } else {
+        blocking(read).await.or(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))?
+    };
     read.map_err(|error| {
         tracing::warn!(partition = %share.log.name(), %error, "cannot read from the log");
         ErrorCode::KAFKA_STORAGE_ERROR
@@ -174,7 +200,9 @@ mod tests {
     use super::*;
     use crate::configs::{ShareConfig, SharedConfigs};
     use crate::coordinator::share::SharePartitionKey;
-    use crate::replica_manager::tests::view::{append_aborted, during_next_read, expire_all, leader_on};
+    use crate::replica_manager::tests::view::{
+        append_aborted, during_next_read, expire_all, leader_on,
+    };
 
     #[tokio::test]
     async fn log_70_share_fetch_during_retention_skips_aborts() {

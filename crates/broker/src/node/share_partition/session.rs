@@ -35,11 +35,13 @@ pub(crate) struct ShareSession {
 #[derive(Debug, Default)]
 struct SessionPartitions {
     fetched: BTreeSet<TopicIdPartition>,
-    /// The fetched partitions that may have records or an error. A fetch does not look at the others.
+    /// The fetched partitions that may have records or an error. A fetch does not look at the
+    /// others.
     due: BTreeSet<TopicIdPartition>,
     /// A fetch continues after this partition, so that a busy partition cannot starve the others.
     last_read: TopicIdPartition,
-    /// Partitions that are no longer fetched. They stay attached while the member has locks in them.
+    /// Partitions that are no longer fetched. They stay attached while the member has locks in
+    /// them.
     forgotten: BTreeSet<TopicIdPartition>,
     attached: BTreeMap<TopicIdPartition, AttachedPartition>,
     by_waiter_index: BTreeMap<usize, TopicIdPartition>,
@@ -129,7 +131,11 @@ impl ShareSession {
         for key in forgotten.chain(std::mem::take(&mut partitions.forgotten)) {
             partitions.fetched.remove(&key);
             partitions.due.remove(&key);
-            if partitions.attached.get(&key).is_some_and(|attached| attached.share.has_locks_of(self.id)) {
+            if partitions
+                .attached
+                .get(&key)
+                .is_some_and(|attached| attached.share.has_locks_of(self.id))
+            {
                 partitions.forgotten.insert(key);
             } else {
                 partitions.detach(&key);
@@ -160,7 +166,9 @@ impl ShareSession {
         if !partitions.fetched.contains(&key) {
             return Ok(None);
         }
-        if let Some(Err(error)) = partitions.attached.get(&key).map(|attached| attached.share.0.check()) {
+        if let Some(Err(error)) =
+            partitions.attached.get(&key).map(|attached| attached.share.0.check())
+        {
             partitions.detach(&key);
             // After its offsets were altered, the partition is just loaded again.
             if error != ErrorCode::FENCED_STATE_EPOCH {
@@ -169,10 +177,13 @@ impl ShareSession {
         }
         if !partitions.attached.contains_key(&key) {
             let share = attach()?;
-            let waiter_index = partitions.by_waiter_index.keys().next_back().map_or(0, |last| last + 1);
+            let waiter_index =
+                partitions.by_waiter_index.keys().next_back().map_or(0, |last| last + 1);
             let _registrations = share.register(&self.waiter, waiter_index);
             partitions.by_waiter_index.insert(waiter_index, key);
-            partitions.attached.insert(key, AttachedPartition { share, waiter_index, _registrations });
+            partitions
+                .attached
+                .insert(key, AttachedPartition { share, waiter_index, _registrations });
         }
         let share = Arc::clone(&partitions.attached[&key].share.0);
         // The load may have failed before the registration.

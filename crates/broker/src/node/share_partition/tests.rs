@@ -32,9 +32,12 @@ impl Queue {
 
     fn fetch(&mut self, owner: ShareSessionId, max_records: i64) -> Vec<(Range<i64>, i16)> {
         let wanted = self.records.next_fetch(160, max_records, &self.settings).unwrap_or_default();
-        let batches: Vec<_> =
-            (wanted.start / 16 * 16..wanted.end).step_by(16).map(|first| first..first + 16).collect();
-        let limit = AcquireLimit { owner, max_records, is_exact: self.is_exact, has_records: false };
+        let batches: Vec<_> = (wanted.start / 16 * 16..wanted.end)
+            .step_by(16)
+            .map(|first| first..first + 16)
+            .collect();
+        let limit =
+            AcquireLimit { owner, max_records, is_exact: self.is_exact, has_records: false };
         let acquired = self.records.acquire(&batches, limit, self.now, &self.settings);
         acquired
             .iter()
@@ -48,7 +51,8 @@ impl Queue {
         offsets: Range<i64>,
         types: &[i8],
     ) -> Result<(), ErrorCode> {
-        let ranges = AcknowledgedRanges::parse([(offsets.start, offsets.end - 1, types)].into_iter(), true)?;
+        let ranges =
+            AcknowledgedRanges::parse([(offsets.start, offsets.end - 1, types)].into_iter(), true)?;
         self.records.acknowledge(owner, &ranges, self.now, &self.settings)
     }
 
@@ -141,12 +145,17 @@ fn share_25_acknowledgements_apply_together_or_not_at_all() {
         assert_eq!(queue.acknowledge(A, offsets, types), Err(ErrorCode::INVALID_REQUEST));
     }
     assert_eq!(queue.acknowledge(A, 0..2, &[ACCEPT]), Ok(()));
-    assert_eq!(queue.acknowledge(A, 0..2, &[RELEASE]), Ok(()), "the group has passed these records");
+    assert_eq!(
+        queue.acknowledge(A, 0..2, &[RELEASE]),
+        Ok(()),
+        "the group has passed these records"
+    );
     queue.now += queue.settings.lock_duration;
     assert_eq!(queue.acknowledge(B, 2..4, &[ACCEPT]), INVALID_STATE);
 }
 
-/// Each record is accepted or becomes a dead letter exactly once, counting only what was saved before a change of the leader.
+/// Each record is accepted or becomes a dead letter exactly once, counting only what was saved
+/// before a change of the leader.
 #[test]
 fn share_31_random_leader_changes_lose_no_record() {
     for seed in 0..50 {
@@ -159,8 +168,10 @@ fn share_31_random_leader_changes_lose_no_record() {
                 unsaved.extend(letters.offsets.clone());
                 queue.records.archive(letters);
             }
-            for offset in
-                queue.fetch(A, random.random_range(1..40)).into_iter().flat_map(|(offsets, _)| offsets)
+            for offset in queue
+                .fetch(A, random.random_range(1..40))
+                .into_iter()
+                .flat_map(|(offsets, _)| offsets)
             {
                 let kind = random.random_range(ACCEPT..=RENEW);
                 queue.acknowledge(A, offset..offset + 1, &[kind]).unwrap();

@@ -1,4 +1,5 @@
-//! Logs hanging transactions (KIP-664): open in a partition, but unknown to their coordinator. They block `read_committed` consumers.
+//! Logs hanging transactions (KIP-664): open in a partition, but unknown to their coordinator. They
+//! block `read_committed` consumers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,14 +20,16 @@ struct OpenTransaction {
     first_offset: i64,
 }
 
-/// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps, because producers choose them.
+/// Looks at the open transactions once in each transaction.max.timeout.ms. It ignores timestamps,
+/// because producers choose them.
 pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
     let (mut open, mut reported) = (BTreeSet::new(), BTreeSet::new());
     loop {
         sleep(broker.config.transactions.max_timeout.min(MAX_TIMEOUT)).await;
         let mut unknown = Vec::new();
         let mut still_open = open_transactions(&broker).await;
-        still_open.retain(|transaction| open.contains(transaction) && !reported.contains(transaction));
+        still_open
+            .retain(|transaction| open.contains(transaction) && !reported.contains(transaction));
         for old in still_open {
             if is_known(&broker, &old).await == Some(false) {
                 unknown.push(old);
@@ -36,12 +39,16 @@ pub(crate) async fn report_hanging(broker: Arc<BrokerContext>) {
         open = open_transactions(&broker).await;
         reported.retain(|transaction| open.contains(transaction));
         for hanging in unknown.into_iter().filter(|transaction| open.contains(transaction)) {
-            let OpenTransaction { partition: TopicPartition { topic, partition }, producer_id, first_offset } =
-                &hanging;
+            let OpenTransaction {
+                partition: TopicPartition { topic, partition },
+                producer_id,
+                first_offset,
+            } = &hanging;
             tracing::warn!(
                 producer_id,
-                "a hanging transaction blocks read_committed consumers: end it with \
-                 `milena transactions abort --topic {topic} --partition {partition} --start-offset {first_offset}`"
+                "a hanging transaction blocks read_committed consumers: end it with `milena \
+                 transactions abort --topic {topic} --partition {partition} --start-offset \
+                 {first_offset}`"
             );
             reported.insert(hanging);
         }
@@ -56,10 +63,15 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
             continue;
         }
         let found = partition.with_leader_log(|log| {
-            let transactions = log.producer_state().producers().filter_map(|(producer_id, entry)| {
-                let first_offset = entry.current_txn_first_offset?;
-                Some(OpenTransaction { partition: log.topic_partition().clone(), producer_id, first_offset })
-            });
+            let transactions =
+                log.producer_state().producers().filter_map(|(producer_id, entry)| {
+                    let first_offset = entry.current_txn_first_offset?;
+                    Some(OpenTransaction {
+                        partition: log.topic_partition().clone(),
+                        producer_id,
+                        first_offset,
+                    })
+                });
             transactions.collect::<Vec<_>>()
         });
         open.extend(found.await.unwrap_or_default());
@@ -71,7 +83,8 @@ async fn open_transactions(broker: &BrokerContext) -> BTreeSet<OpenTransaction> 
 async fn is_known(broker: &BrokerContext, open: &OpenTransaction) -> Option<bool> {
     let snapshot = broker.metadata_cache.snapshot();
     let Some(topic) = snapshot.topic(TRANSACTION_STATE_TOPIC) else { return Some(false) };
-    let coordinators: BTreeSet<i32> = topic.partitions().iter().map(|partition| partition.leader).collect();
+    let coordinators: BTreeSet<i32> =
+        topic.partitions().iter().map(|partition| partition.leader).collect();
     for coordinator in coordinators {
         if is_known_to(broker, snapshot.broker(coordinator)?, open).await? {
             return Some(true);
@@ -87,13 +100,14 @@ async fn is_known_to(
 ) -> Option<bool> {
     let OpenTransaction { partition: name, producer_id, .. } = open.clone();
     if coordinator.id == broker.config.node_id {
-        let listed = broker
-            .transactions
-            .list(move |known| known.producer.id == producer_id && known.partitions.contains(&name));
+        let listed = broker.transactions.list(move |known| {
+            known.producer.id == producer_id && known.partitions.contains(&name)
+        });
         return Some(!listed.await.ok()?.is_empty());
     }
     let pool = &broker.transaction_channels.to_coordinators;
-    let list = ListTransactionsRequest { producer_id_filters: vec![producer_id], ..Default::default() };
+    let list =
+        ListTransactionsRequest { producer_id_filters: vec![producer_id], ..Default::default() };
     let mut listed = pool
         .call(coordinator, BROKER_CLIENT_ID, 0, &list)
         .await

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+use milena_protocol::messages::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 use milena_storage::{AppendOrigin, TopicPartition};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -24,8 +26,9 @@ const MAX_BACKOFF: Duration = Duration::from_millis(200);
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transaction whose markers take longer than this is logged once.
 const WARN_AFTER: Duration = Duration::from_secs(30);
-/// The results after which a marker is not sent again. The error in this list means that the partition has a later epoch of the producer.
-/// TRANSACTION_COORDINATOR_FENCED does not show that the marker is there.
+/// The results after which a marker is not sent again. The error in this list means that the
+/// partition has a later epoch of the producer. TRANSACTION_COORDINATOR_FENCED does not show that
+/// the marker is there.
 const FINAL_RESULTS: [ErrorCode; 2] = [ErrorCode::NONE, ErrorCode::INVALID_PRODUCER_EPOCH];
 
 /// Runs a task for each transaction that needs markers. Dropping the future ends all of them.
@@ -41,7 +44,8 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
     let (mut written, mut backoff) = (BTreeSet::new(), MIN_BACKOFF);
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
-        // The response waits for the replication of the decision. Before that, the next coordinator could decide differently.
+        // The response waits for the replication of the decision. Before that, the next coordinator
+        // could decide differently.
         match broker.transactions.pending_markers(&decided).await.receive().await {
             Ok((marker, partitions)) => {
                 let missing = partitions.difference(&written).cloned().collect();
@@ -53,12 +57,14 @@ async fn complete_transaction(broker: Arc<BrokerContext>, decided: DecidedTransa
                 };
                 if warn_at.take_if(|at| *at <= Instant::now()).is_some() {
                     let error = results.get(partition).unwrap_or(&ErrorCode::LEADER_NOT_AVAILABLE);
-                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a transaction marker: the transactional id is blocked until a retry \
-                         succeeds");
+                    tracing::warn!(transactional_id = decided.id, %partition, %error, "cannot write a transaction marker: the transactional id is blocked until \
+                        a retry succeeds");
                 }
             }
             Err(_) if broker.transactions.is_deposed(&decided) => return,
-            Err(error) => tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet"),
+            Err(error) => {
+                tracing::debug!(transactional_id = decided.id, %error, "cannot send markers yet")
+            }
         }
         sleep(backoff).await;
         backoff = MAX_BACKOFF.min(2 * backoff);
@@ -110,25 +116,30 @@ async fn send_to_leader(
     }];
     let (channels, snapshot) = (&broker.transaction_channels, broker.metadata_cache.snapshot());
     let Some(leader) = snapshot.broker(leader) else { return BTreeMap::new() };
-    let client_id =
-        channels.fence.client_id(broker.config.node_id, broker.replica_manager.broker_epoch(), leader.id);
-    let Ok(response) =
-        channels.to_leaders.call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers }).await
+    let client_id = channels.fence.client_id(
+        broker.config.node_id,
+        broker.replica_manager.broker_epoch(),
+        leader.id,
+    );
+    let Ok(response) = channels
+        .to_leaders
+        .call(leader, &client_id, VERSION, &WriteTxnMarkersRequest { markers })
+        .await
     else {
         channels.fence.record_failure(leader.id);
         return BTreeMap::new();
     };
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     let results = topics.flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(|result| (TopicPartition::new(&topic.name, result.partition_index), result.error_code))
+        topic.partitions.iter().map(|result| {
+            (TopicPartition::new(&topic.name, result.partition_index), result.error_code)
+        })
     });
     results.collect()
 }
 
-/// Appends a marker to partitions that this broker leads, and waits for its replication. `sender` is the client id of another broker.
+/// Appends a marker to partitions that this broker leads, and waits for its replication. `sender`
+/// is the client id of another broker.
 pub(crate) async fn write_markers(
     broker: &BrokerContext,
     marker: TxnMarker,
@@ -137,7 +148,8 @@ pub(crate) async fn write_markers(
 ) -> BTreeMap<TopicPartition, ErrorCode> {
     let mut appended = Vec::with_capacity(partitions.len());
     for name in partitions {
-        let is_current = sender.is_none_or(|sender| broker.transaction_channels.fence.admit(sender));
+        let is_current =
+            sender.is_none_or(|sender| broker.transaction_channels.fence.admit(sender));
         let replication = if is_current {
             append_marker(broker, marker, &name).await
         } else {
@@ -160,8 +172,8 @@ async fn append_marker(
     name: &TopicPartition,
 ) -> Result<BoxFuture<'static, Result<(), ErrorCode>>, ErrorCode> {
     let partition = broker.replica_manager.partition(&name.topic, name.partition);
-    let partition =
-        partition.map_err(|code| broker.missing_replica_error(&name.topic, name.partition, code))?;
+    let partition = partition
+        .map_err(|code| broker.missing_replica_error(&name.topic, name.partition, code))?;
     if name.topic == OFFSETS_TOPIC {
         partition.check_leader(-1)?;
         return Ok(Box::pin(broker.groups.write_marker(name.partition, marker).await.receive()));

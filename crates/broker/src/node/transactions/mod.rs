@@ -1,7 +1,9 @@
-//! The requests between transaction coordinators and the leaders of partitions. If both are on one broker, no request is sent.
+//! The requests between transaction coordinators and the leaders of partitions. If both are on one
+//! broker, no request is sent.
 //!
-//! A leader asks the coordinator before the first batch of a transaction (Kafka: `AddPartitionsToTxnManager`). The coordinator ends it with
-//! a marker to each leader (Kafka: `TransactionMarkerChannelManager`).
+//! A leader asks the coordinator before the first batch of a transaction (Kafka:
+//! `AddPartitionsToTxnManager`). The coordinator ends it with a marker to each leader (Kafka:
+//! `TransactionMarkerChannelManager`).
 
 mod hanging;
 mod markers;

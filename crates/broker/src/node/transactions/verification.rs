@@ -22,8 +22,10 @@ const VERSION: i16 = 5;
 /// The markers of the previous transaction usually take about this long.
 const MIN_BACKOFF: Duration = Duration::from_millis(1);
 
-/// For each partition, the condition for its append, or the error. An unreachable coordinator is COORDINATOR_NOT_AVAILABLE.
-pub(crate) type VerifiedPartitions = BTreeMap<TopicPartition, Result<Option<TransactionCheck>, ErrorCode>>;
+/// For each partition, the condition for its append, or the error. An unreachable coordinator is
+/// COORDINATOR_NOT_AVAILABLE.
+pub(crate) type VerifiedPartitions =
+    BTreeMap<TopicPartition, Result<Option<TransactionCheck>, ErrorCode>>;
 
 /// The transaction of a Produce or TxnOffsetCommit request.
 pub(crate) struct Verification<'a> {
@@ -35,7 +37,8 @@ pub(crate) struct Verification<'a> {
 }
 
 impl Verification<'_> {
-    /// Verifies partitions, each with the first sequence number of its batch, in at most one request to the coordinator.
+    /// Verifies partitions, each with the first sequence number of its batch, in at most one
+    /// request to the coordinator.
     pub(crate) async fn run(&self, batches: Vec<(Arc<Partition>, i32)>) -> VerifiedPartitions {
         let (config, producer) = (&self.broker.config.transactions, self.producer);
         if !self.adds_partitions
@@ -45,7 +48,10 @@ impl Verification<'_> {
                 .broker_value("transaction.partition.verification.enable")
                 .unwrap_or(config.partition_verification)
         {
-            return batches.iter().map(|(partition, _)| (partition.name().clone(), Ok(None))).collect();
+            return batches
+                .iter()
+                .map(|(partition, _)| (partition.name().clone(), Ok(None)))
+                .collect();
         }
         let is_v2 = self.adds_partitions && config.version >= 2;
         let (mut verified, mut unverified) = (VerifiedPartitions::new(), BTreeSet::new());
@@ -59,8 +65,9 @@ impl Verification<'_> {
                 if guard.needs_coordinator {
                     unverified.insert(partition.name().clone());
                 }
-                // With version 2, the previous transaction's marker may arrive during the verification. That is safe: after the
-                // marker of the batch's own transaction, the log refuses the batch for its epoch.
+                // With version 2, the previous transaction's marker may arrive during the
+                // verification. That is safe: after the marker of the batch's own transaction, the
+                // log refuses the batch for its epoch.
                 Some(if is_v2 && guard.needs_coordinator {
                     TransactionCheck::KnowsMarkersSince(guard)
                 } else {
@@ -89,8 +96,11 @@ impl Verification<'_> {
             let error = match self.ask_coordinator(partitions).await {
                 Err(ErrorCode::PRODUCER_FENCED) => return Err(ErrorCode::INVALID_PRODUCER_EPOCH),
                 Err(error @ ErrorCode::CONCURRENT_TRANSACTIONS) if self.adds_partitions => error,
-                // The producer had to add the partition first, so the batch belongs to the transaction that is ending.
-                Err(ErrorCode::CONCURRENT_TRANSACTIONS) => return Err(ErrorCode::TRANSACTION_ABORTABLE),
+                // The producer had to add the partition first, so the batch belongs to the
+                // transaction that is ending.
+                Err(ErrorCode::CONCURRENT_TRANSACTIONS) => {
+                    return Err(ErrorCode::TRANSACTION_ABORTABLE);
+                }
                 Err(
                     ErrorCode::NOT_COORDINATOR
                     | ErrorCode::COORDINATOR_NOT_AVAILABLE
@@ -114,11 +124,15 @@ impl Verification<'_> {
         let Self { broker, transactional_id, producer, adds_partitions } = *self;
         let snapshot = broker.metadata_cache.snapshot();
         let number = broker.transactions.runtime().partition_for(transactional_id);
-        let coordinator = number.and_then(|number| snapshot.leader(TRANSACTION_STATE_TOPIC, number));
+        let coordinator =
+            number.and_then(|number| snapshot.leader(TRANSACTION_STATE_TOPIC, number));
         let coordinator = coordinator.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         if coordinator.id == broker.config.node_id {
-            let mode =
-                if adds_partitions { AddPartitionsMode::ByLeader } else { AddPartitionsMode::VerifyOnly };
+            let mode = if adds_partitions {
+                AddPartitionsMode::ByLeader
+            } else {
+                AddPartitionsMode::VerifyOnly
+            };
             let add = AddPartitions { sender: producer, partitions: partitions.clone(), mode };
             return broker.transactions.add_partitions(transactional_id, add).await.receive().await;
         }
@@ -127,7 +141,10 @@ impl Verification<'_> {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             verify_only: !adds_partitions,
-            topics: by_topic(partitions, |name, partitions| AddPartitionsToTxnTopic { name, partitions }),
+            topics: by_topic(partitions, |name, partitions| AddPartitionsToTxnTopic {
+                name,
+                partitions,
+            }),
         }];
         let request = AddPartitionsToTxnRequest { transactions, ..Default::default() };
         let response = broker
@@ -140,7 +157,8 @@ impl Verification<'_> {
             .filter(|response| response.error_code.is_ok())
             .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
         let mut missing = partitions.clone();
-        for topic in response.results_by_transaction.iter().flat_map(|result| &result.topic_results) {
+        for topic in response.results_by_transaction.iter().flat_map(|result| &result.topic_results)
+        {
             for result in &topic.results_by_partition {
                 match result.partition_error_code {
                     ErrorCode::NONE => {

@@ -20,8 +20,9 @@ pub(crate) struct LeaderAppend {
     pub(crate) records: Bytes,
     pub(crate) origin: AppendOrigin,
     pub(crate) check: Option<TransactionCheck>,
-    /// The leader epoch since which this broker had been leader when it decided about these records ([`Partition::leads_since`]). The
-    /// append is refused if that has changed. `None` for producers' records, which depend on no state of this broker.
+    /// The leader epoch since which this broker had been leader when it decided about these records
+    /// ([`Partition::leads_since`]). The append is refused if that has changed. `None` for
+    /// producers' records, which depend on no state of this broker.
     pub(crate) led_since: Option<i32>,
     /// Whether to refuse the records when there are fewer than `min.insync.replicas` in sync.
     pub(crate) acks_all: bool,
@@ -44,7 +45,8 @@ pub(crate) struct Appended {
 pub(crate) struct AppendRejection {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
-    /// The indexes of the records that caused the error. Empty if the error is about the whole batch.
+    /// The indexes of the records that caused the error. Empty if the error is about the whole
+    /// batch.
     pub(crate) refused_records: Vec<i32>,
     /// −1 if the response does not report it.
     pub(crate) log_start_offset: i64,
@@ -65,9 +67,13 @@ impl From<ErrorCode> for AppendRejection {
 impl Partition {
     /// Appends as the leader without blocking the calling thread.
     ///
-    /// A short copy into the page cache runs on this thread. An append that may take longer runs on a blocking thread, and a partition uses
-    /// one at a time, however many producers wait. Dropping the future does not stop an append that has started.
-    pub(crate) async fn append(self: &Arc<Self>, append: LeaderAppend) -> Result<Appended, AppendRejection> {
+    /// A short copy into the page cache runs on this thread. An append that may take longer runs on
+    /// a blocking thread, and a partition uses one at a time, however many producers wait. Dropping
+    /// the future does not stop an append that has started.
+    pub(crate) async fn append(
+        self: &Arc<Self>,
+        append: LeaderAppend,
+    ) -> Result<Appended, AppendRejection> {
         if let Some(appended) = self.append_at_once(&append) {
             return appended;
         }
@@ -113,8 +119,9 @@ impl Partition {
         done.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// Appends on this thread, or returns `None` if that may take longer than a switch to another thread: the append may sync or roll a
-    /// segment, the records take long to validate, the log is locked, or the disk was slow lately.
+    /// Appends on this thread, or returns `None` if that may take longer than a switch to another
+    /// thread: the append may sync or roll a segment, the records take long to validate, the log is
+    /// locked, or the disk was slow lately.
     fn append_at_once(&self, append: &LeaderAppend) -> Option<Result<Appended, AppendRejection>> {
         // This path only saves time, so no quick test notices if it always returns `None`.
         if !self.disk_writes.is_fast() {
@@ -136,16 +143,21 @@ impl Partition {
         self.log.log().try_lock().is_none_or(|log| log.follower_append_may_wait(records, now_ms))
     }
 
-    /// Appends as the leader. Blocking: waits for the log's lock, and for the disk if the flush settings say so.
-    pub(crate) fn append_and_wait(&self, append: &LeaderAppend) -> Result<Appended, AppendRejection> {
+    /// Appends as the leader. Blocking: waits for the log's lock, and for the disk if the flush
+    /// settings say so.
+    pub(crate) fn append_and_wait(
+        &self,
+        append: &LeaderAppend,
+    ) -> Result<Appended, AppendRejection> {
         self.check_leader(-1)?;
         // Validate without the log's lock: it takes long for compressed records.
         let mut records = ValidatedRecords::new(append.records.clone(), append.origin);
         let mut log = self.log.log().lock();
         if records.as_ref().is_ok_and(|records| records.needs_recompression(log.config())) {
             let config = log.config().clone();
-            records =
-                parking_lot::MutexGuard::unlocked(&mut log, || records?.recompress(&config, append.now_ms));
+            records = parking_lot::MutexGuard::unlocked(&mut log, || {
+                records?.recompress(&config, append.now_ms)
+            });
         }
         self.append_to(log, append, records)
     }
@@ -168,17 +180,17 @@ impl Partition {
         };
         if append.acks_all && in_sync < min_in_sync {
             let message = format!(
-                "The size of the current ISR is {in_sync}, insufficient for min.insync.replicas={min_in_sync}"
+                "The size of the current ISR is {in_sync}, insufficient for \
+                 min.insync.replicas={min_in_sync}"
             );
             return Err(AppendRejection::new(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         // Kafka checks the size of a batch before its content.
         let (size, limit) =
             (append.records.len(), usize::try_from(log.config().max_message_bytes).unwrap_or(0));
-        let records =
-            records.map_err(
-                |error| if size > limit { StorageError::MessageTooLarge { size, limit } } else { error },
-            );
+        let records = records.map_err(|error| {
+            if size > limit { StorageError::MessageTooLarge { size, limit } } else { error }
+        });
         let appended = records.and_then(|records| {
             #[cfg(any(test, feature = "simulation"))]
             self.report_unknown_sequence(&log, append);
@@ -186,7 +198,12 @@ impl Partition {
         });
         let info = match appended {
             Ok(info) => info,
-            Err(error) if matches!(error.kind(), ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp) => {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::InvalidRecord | ErrorKind::InvalidTimestamp
+                ) =>
+            {
                 let config = log.config().clone();
                 drop(log);
                 let refused_records =
@@ -200,12 +217,13 @@ impl Partition {
             let bytes = info.size_in_bytes as u64;
             let mut state = self.state.lock();
             // A coordinator's marker also makes earlier records readable.
-            let nothing_waited =
-                state.high_watermark() == info.first_offset && append.origin == AppendOrigin::Client;
+            let nothing_waited = state.high_watermark() == info.first_offset
+                && append.origin == AppendOrigin::Client;
             let changes = state.record_leader_append(log.log_end_offset(), append.now);
             self.progress.add_appended(bytes);
             if nothing_waited && state.high_watermark() == log.log_end_offset() {
-                // No follower had to acknowledge: exactly these bytes became readable for consumers.
+                // No follower had to acknowledge: exactly these bytes became readable for
+                // consumers.
                 self.high_watermark.store(state.high_watermark(), Ordering::SeqCst);
                 self.progress.add_visible(bytes);
                 #[cfg(any(test, feature = "simulation"))]

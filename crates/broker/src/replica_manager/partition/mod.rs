@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use milena_protocol::messages::fetch_response::EpochEndOffset;
 use milena_protocol::{ErrorCode, Uuid};
-use milena_storage::{ErrorKind, Log, LogConfig, LogHandle, LogReader, StorageError, TopicPartition};
+use milena_storage::{
+    ErrorKind, Log, LogConfig, LogHandle, LogReader, StorageError, TopicPartition,
+};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -18,8 +20,9 @@ use super::purgatory::{Waiter, WaiterRegistration, Watchers};
 use super::replication_queues::{AlterPartitionItem, FetchCommand, ReplicationQueues};
 use crate::cluster_state;
 use crate::replica_manager::replica::{
-    AlterPartition, AlterPartitionResult, Changes, FollowedPartition, FollowerAppend, FollowerFetch, LogEnd,
-    ReplicationState, Role, Roles, SessionClock, divergence, truncation_offset,
+    AlterPartition, AlterPartitionResult, Changes, FollowedPartition, FollowerAppend,
+    FollowerFetch, LogEnd, ReplicationState, Role, Roles, SessionClock, divergence,
+    truncation_offset,
 };
 
 pub(crate) use self::append::{AppendRejection, Appended, LeaderAppend};
@@ -33,8 +36,9 @@ const HIGH_WATERMARK: i64 = -1;
 ///
 /// Lock order: [`LogHandle::change_files`] when the log is truncated, then the log, then `state`.
 ///
-/// Roles change under the locks of log and state; records are appended and logs truncated under the log's lock. So no change to the log is
-/// made in an outdated role. No code waits for the disk while it holds the lock of `state`.
+/// Roles change under the locks of log and state; records are appended and logs truncated under the
+/// log's lock. So no change to the log is made in an outdated role. No code waits for the disk
+/// while it holds the lock of `state`.
 #[derive(Debug)]
 pub(crate) struct Partition {
     topic_id: Uuid,
@@ -47,7 +51,8 @@ pub(crate) struct Partition {
     /// Increases before and after each truncation, so it is odd during one.
     truncation_steps: AtomicU64,
     progress: ProgressCounters,
-    /// Set when this broker stops serving the partition: the error for requests that still hold a reference.
+    /// Set when this broker stops serving the partition: the error for requests that still hold a
+    /// reference.
     gone: OnceLock<ErrorCode>,
     /// Whether the broker is stopping, so that nothing may be appended as a follower.
     closing: AtomicBool,
@@ -89,7 +94,8 @@ impl Partition {
         self.give_up(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
 
-    /// Like [`stop`](Self::stop), because the log directory has failed (Kafka: `Partition.markOffline`).
+    /// Like [`stop`](Self::stop), because the log directory has failed (Kafka:
+    /// `Partition.markOffline`).
     pub(super) fn go_offline(&self) {
         self.give_up(ErrorCode::KAFKA_STORAGE_ERROR);
     }
@@ -101,7 +107,8 @@ impl Partition {
         self.wake_for_event();
     }
 
-    /// Appends nothing more as a follower, because the broker stops. The log is closed after an append in progress.
+    /// Appends nothing more as a follower, because the broker stops. The log is closed after an
+    /// append in progress.
     pub(super) fn stop_following(&self) {
         self.closing.store(true, Ordering::SeqCst);
     }
@@ -112,11 +119,14 @@ impl Partition {
         let mut own = self.state.lock();
         // Another broker may have led in an epoch that this one has missed.
         let led = own.role() == Role::Leader && own.roles().leader_epoch >= state.leader_epoch - 1;
-        let Some(changes) = own.update_roles(roles(state), log.log_end_offset(), now) else { return };
+        let Some(changes) = own.update_roles(roles(state), log.log_end_offset(), now) else {
+            return;
+        };
         self.publish(&own, &changes);
         let role = own.role();
         if role == Role::Leader && !led {
-            // Store it under the lock of `state`, so that a reader that sees the new role sees this epoch, too.
+            // Store it under the lock of `state`, so that a reader that sees the new role sees this
+            // epoch, too.
             self.led_since.store(i64::from(state.leader_epoch), Ordering::SeqCst);
         }
         drop(own);
@@ -141,7 +151,8 @@ impl Partition {
         self.wake_for_event();
     }
 
-    /// Applies the topic's settings. `config` runs with the lock of the log, so that older settings never replace newer ones. Blocking.
+    /// Applies the topic's settings. `config` runs with the lock of the log, so that older settings
+    /// never replace newer ones. Blocking.
     pub(super) fn update_config(&self, config: impl FnOnce() -> LogConfig, now: Duration) {
         let mut log = self.log.log().lock();
         log.set_config(config());
@@ -177,8 +188,8 @@ impl Partition {
         self.leader().1
     }
 
-    /// Checks that this broker leads the partition, and that the client has the current leader epoch, if it sends one (Kafka:
-    /// `Partition.checkCurrentLeaderEpoch`).
+    /// Checks that this broker leads the partition, and that the client has the current leader
+    /// epoch, if it sends one (Kafka: `Partition.checkCurrentLeaderEpoch`).
     pub(crate) fn check_leader(&self, current_leader_epoch: i32) -> Result<(), ErrorCode> {
         match self.check_replica(current_leader_epoch)? {
             Role::Leader => Ok(()),
@@ -186,7 +197,8 @@ impl Partition {
         }
     }
 
-    /// Like [`check_leader`](Self::check_leader), for a client that may read from a follower, too. Returns this broker's role.
+    /// Like [`check_leader`](Self::check_leader), for a client that may read from a follower, too.
+    /// Returns this broker's role.
     pub(crate) fn check_replica(&self, current_leader_epoch: i32) -> Result<Role, ErrorCode> {
         if let Some(reason) = self.gone.get() {
             return Err(*reason);
@@ -212,7 +224,8 @@ impl Partition {
         self.reader().last_stable_offset(self.high_watermark())
     }
 
-    /// Whether this new leader's high watermark has reached the log end offset of its election, so that it can answer ListOffsets (KIP-207).
+    /// Whether this new leader's high watermark has reached the log end offset of its election, so
+    /// that it can answer ListOffsets (KIP-207).
     pub(crate) fn knows_high_watermark(&self) -> bool {
         self.is_known_high_watermark(self.high_watermark())
     }
@@ -224,9 +237,14 @@ impl Partition {
 
     /// Whether an append with acks=all is complete: `None` while it waits for followers (Kafka:
     /// `Partition.checkEnoughReplicasReachOffset`).
-    pub(crate) fn check_enough_replicas(&self, appended: &Appended) -> Option<Result<(), ErrorCode>> {
+    pub(crate) fn check_enough_replicas(
+        &self,
+        appended: &Appended,
+    ) -> Option<Result<(), ErrorCode>> {
         match self.gone.get() {
-            Some(&ErrorCode::KAFKA_STORAGE_ERROR) => return Some(Err(ErrorCode::KAFKA_STORAGE_ERROR)),
+            Some(&ErrorCode::KAFKA_STORAGE_ERROR) => {
+                return Some(Err(ErrorCode::KAFKA_STORAGE_ERROR));
+            }
             Some(_) => return Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
             None => {}
         }
@@ -242,15 +260,16 @@ impl Partition {
         Some(if enough { Ok(()) } else { Err(ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) })
     }
 
-    /// The in-sync followers that a consumer can read `offset` from, the one with the longest log first (KIP-392).
+    /// The in-sync followers that a consumer can read `offset` from, the one with the longest log
+    /// first (KIP-392).
     pub(crate) fn preferred_read_replicas(&self, offset: i64) -> Vec<i32> {
         self.state.lock().preferred_read_replicas(offset)
     }
 
     /// Records that a follower fetches from `offset`, so it has all records before it.
     ///
-    /// `leader_epoch` is the epoch in which the request was checked against this log. In another epoch, the follower's records may differ.
-    /// −1 for a follower that sends no epoch.
+    /// `leader_epoch` is the epoch in which the request was checked against this log. In another
+    /// epoch, the follower's records may differ. −1 for a follower that sends no epoch.
     pub(crate) fn update_follower_fetch_state(
         &self,
         fetch: FollowerFetch,
@@ -288,8 +307,8 @@ impl Partition {
         }
     }
 
-    /// Moves the log start offset to `offset`, or to the high watermark if it is −1. Returns the new log start offset (Kafka:
-    /// `Partition.deleteRecordsOnLeader`).
+    /// Moves the log start offset to `offset`, or to the high watermark if it is −1. Returns the
+    /// new log start offset (Kafka: `Partition.deleteRecordsOnLeader`).
     ///
     /// Followers get it with the response to their next fetch.
     pub(crate) fn delete_records(&self, offset: i64) -> Result<i64, ErrorCode> {
@@ -307,14 +326,16 @@ impl Partition {
         Ok(offset)
     }
 
-    /// The smallest log start offset of all live replicas (Kafka: `Partition.lowWatermarkIfLeader`).
+    /// The smallest log start offset of all live replicas (Kafka:
+    /// `Partition.lowWatermarkIfLeader`).
     pub(crate) fn low_watermark(&self, is_alive: impl Fn(i32) -> bool) -> Result<i64, ErrorCode> {
         self.check_leader(-1)?;
         let own = self.reader().log_start_offset();
         Ok(self.state.lock().low_watermark(own, is_alive))
     }
 
-    /// Removes lagging followers from the ISR, and advances the high watermark without them. Called periodically.
+    /// Removes lagging followers from the ISR, and advances the high watermark without them. Called
+    /// periodically.
     pub(super) fn maybe_shrink_isr(&self, now: Duration) {
         let mut state = self.state.lock();
         let changes = state.maybe_shrink_isr(now);
@@ -348,7 +369,8 @@ impl Partition {
         self.apply_changes(&state, changes);
         drop(state);
         if is_altered {
-            // A follower that is not in sync may be able to join the ISR with its waiting fetch: process it again.
+            // A follower that is not in sync may be able to join the ISR with its waiting fetch:
+            // process it again.
             self.wake_for_event();
         }
     }
@@ -364,18 +386,20 @@ impl Partition {
         self.progress.get(follower)
     }
 
-    /// Wakes `waiter` at every append, and at every other event that changes the result of a request. `index` identifies the partition to
-    /// the waiter.
+    /// Wakes `waiter` at every append, and at every other event that changes the result of a
+    /// request. `index` identifies the partition to the waiter.
     pub(crate) fn register(&self, waiter: &Arc<Waiter>, index: usize) -> WaiterRegistration {
         self.waiting.register(waiter, index)
     }
 
-    /// Whether the registration is with this partition, and not with one of a deleted topic of this name.
+    /// Whether the registration is with this partition, and not with one of a deleted topic of this
+    /// name.
     pub(crate) fn has_registered(&self, registration: &WaiterRegistration) -> bool {
         registration.is_in(&self.waiting)
     }
 
-    /// Wakes all waiters for an event other than an append. Call it after every change that affects what a fetch returns.
+    /// Wakes all waiters for an event other than an append. Call it after every change that affects
+    /// what a fetch returns.
     pub(crate) fn wake_for_event(&self) {
         #[cfg(any(test, feature = "simulation"))]
         if let Some(state) = self.state.try_lock() {
@@ -385,8 +409,8 @@ impl Partition {
         self.waiting.wake();
     }
 
-    /// The end offset of the reader's last epoch in this log, if the reader has records that this log does not have (KIP-595, diverging
-    /// epoch).
+    /// The end offset of the reader's last epoch in this log, if the reader has records that this
+    /// log does not have (KIP-595, diverging epoch).
     pub(crate) fn diverging_epoch(
         &self,
         last_fetched_epoch: i32,
@@ -395,29 +419,34 @@ impl Partition {
         if last_fetched_epoch < 0 {
             return None;
         }
-        self.reader()
-            .with_leader_epochs(|epochs, end| divergence(epochs, end, last_fetched_epoch, fetch_offset))
+        self.reader().with_leader_epochs(|epochs, end| {
+            divergence(epochs, end, last_fetched_epoch, fetch_offset)
+        })
     }
 
-    /// The largest known epoch at or below `leader_epoch`, with the offset after its last record; (−1, −1) for none.
+    /// The largest known epoch at or below `leader_epoch`, with the offset after its last record;
+    /// (−1, −1) for none.
     pub(crate) fn end_offset_for_epoch(&self, leader_epoch: i32) -> (i32, i64) {
-        let end_offset =
-            self.reader().with_leader_epochs(|epochs, end| epochs.end_offset_for(leader_epoch, end));
+        let end_offset = self
+            .reader()
+            .with_leader_epochs(|epochs, end| epochs.end_offset_for(leader_epoch, end));
         end_offset.unwrap_or((-1, -1))
     }
 
-    /// The leader epoch of the record at `offset`. For a log without epochs it is the current leader epoch.
+    /// The leader epoch of the record at `offset`. For a log without epochs it is the current
+    /// leader epoch.
     pub(crate) fn epoch_for_offset(&self, offset: i64) -> i32 {
-        let epoch = self
-            .reader()
-            .with_leader_epochs(|epochs, _| epochs.epoch_for_offset(offset).or(epochs.latest_epoch()));
+        let epoch = self.reader().with_leader_epochs(|epochs, _| {
+            epochs.epoch_for_offset(offset).or(epochs.latest_epoch())
+        });
         epoch.unwrap_or_else(|| self.leader_epoch())
     }
 
     /// The end of this replica's log.
     pub(super) fn log_end(&self) -> LogEnd {
         let reader = self.reader();
-        let (end_offset, last_epoch) = reader.with_leader_epochs(|epochs, end| (end, epochs.latest_epoch()));
+        let (end_offset, last_epoch) =
+            reader.with_leader_epochs(|epochs, end| (end, epochs.latest_epoch()));
         LogEnd {
             start_offset: reader.log_start_offset(),
             end_offset,
@@ -441,7 +470,8 @@ impl Partition {
             log.append_as_follower(append.records, now_ms)?;
             let (changes, high_watermark) = {
                 let mut state = self.state.lock();
-                let changes = state.record_follower_append(log.log_end_offset(), append.high_watermark);
+                let changes =
+                    state.record_follower_append(log.log_end_offset(), append.high_watermark);
                 (changes, state.high_watermark())
             };
             if append.log_start_offset > log.log_start_offset() {
@@ -465,7 +495,12 @@ impl Partition {
     }
 
     /// Truncates all records from `offset` on.
-    pub(super) fn truncate_to(&self, leader_epoch: i32, offset: i64, now_ms: i64) -> Result<(), ErrorCode> {
+    pub(super) fn truncate_to(
+        &self,
+        leader_epoch: i32,
+        offset: i64,
+        now_ms: i64,
+    ) -> Result<(), ErrorCode> {
         self.cut(leader_epoch, |log| log.truncate_to(offset, now_ms))
     }
 
@@ -499,7 +534,8 @@ impl Partition {
             }
             self.truncation_steps.fetch_add(1, Ordering::SeqCst);
             if end < high_watermark {
-                tracing::warn!(%partition, leader_epoch, old_end, end, high_watermark, "truncating the log below its high watermark: committed records are lost unless the leader has them");
+                tracing::warn!(%partition, leader_epoch, old_end, end, high_watermark, "truncating the log below its high watermark: committed records are lost \
+                    unless the leader has them");
             } else if end < old_end {
                 tracing::info!(%partition, leader_epoch, old_end, end, "truncating the log to match the leader's");
             }
@@ -511,8 +547,8 @@ impl Partition {
 
     /// Changes the log, if this broker still follows the leader of `leader_epoch`.
     ///
-    /// The role cannot change while the log is locked. `state` is not locked meanwhile, since requests that check the role must not wait
-    /// for the disk.
+    /// The role cannot change while the log is locked. `state` is not locked meanwhile, since
+    /// requests that check the role must not wait for the disk.
     fn follow(
         &self,
         leader_epoch: i32,
@@ -543,7 +579,8 @@ impl Partition {
         }
     }
 
-    /// The leader epoch since which this broker leads without interruption; `None` if it does not lead.
+    /// The leader epoch since which this broker leads without interruption; `None` if it does not
+    /// lead.
     pub(crate) fn leads_since(&self) -> Option<i32> {
         let state = self.state.lock();
         let leads = state.role() == Role::Leader && self.gone.get().is_none();
@@ -554,7 +591,8 @@ impl Partition {
         i32::try_from(self.led_since.load(Ordering::SeqCst)).unwrap_or(-1)
     }
 
-    /// Publishes the high watermark, wakes the requests that wait for it, and sends an ISR change to the controller.
+    /// Publishes the high watermark, wakes the requests that wait for it, and sends an ISR change
+    /// to the controller.
     fn apply_changes(&self, state: &ReplicationState, changes: Changes) {
         self.publish(state, &changes);
         if changes.high_watermark.is_some() {
@@ -591,8 +629,11 @@ fn roles(state: &cluster_state::PartitionRegistration) -> Roles {
 pub(crate) fn error_code(error: &StorageError) -> ErrorCode {
     match error.kind() {
         ErrorKind::CorruptMessage => ErrorCode::CORRUPT_MESSAGE,
-        // Kafka returns INVALID_RECORD, too, since it supports only one message format (`ProduceRequest.validateRecords`).
-        ErrorKind::UnsupportedForMessageFormat | ErrorKind::InvalidRecord => ErrorCode::INVALID_RECORD,
+        // Kafka returns INVALID_RECORD, too, since it supports only one message format
+        // (`ProduceRequest.validateRecords`).
+        ErrorKind::UnsupportedForMessageFormat | ErrorKind::InvalidRecord => {
+            ErrorCode::INVALID_RECORD
+        }
         ErrorKind::MessageTooLarge => ErrorCode::MESSAGE_TOO_LARGE,
         ErrorKind::RecordListTooLarge => ErrorCode::RECORD_LIST_TOO_LARGE,
         ErrorKind::InvalidTimestamp => ErrorCode::INVALID_TIMESTAMP,

@@ -1,4 +1,5 @@
-//! What fetches read of a partition: whether it has changed, and one consistent view for a response.
+//! What fetches read of a partition: whether it has changed, and one consistent view for a
+//! response.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -18,7 +19,8 @@ use crate::tasks::preemption_point;
 #[cfg(any(test, feature = "simulation"))]
 use crate::tasks::world::{self, ReplicaView};
 
-/// The log of a partition with its offsets, at one moment. Call [`check`](Self::check) after the last read.
+/// The log of a partition with its offsets, at one moment. Call [`check`](Self::check) after the
+/// last read.
 #[derive(Debug)]
 pub(crate) struct PartitionView<'a> {
     pub(crate) log: LogView,
@@ -33,7 +35,8 @@ impl Partition {
         let truncation_steps = self.truncation_steps.load(Ordering::SeqCst);
         let high_watermark = self.high_watermark();
         let last_stable_offset = self.reader().last_stable_offset(high_watermark);
-        // Take the view of the log after reading the offsets, so that it has the markers of all transactions below them.
+        // Take the view of the log after reading the offsets, so that it has the markers of all
+        // transactions below them.
         let log = self.reader().view();
         preemption_point();
         PartitionView {
@@ -60,7 +63,8 @@ impl Partition {
         }
     }
 
-    /// Tells the simulation, if one is running, when the log has no state by which it could recognise this batch as a duplicate.
+    /// Tells the simulation, if one is running, when the log has no state by which it could
+    /// recognise this batch as a duplicate.
     pub(super) fn report_unknown_sequence(&self, log: &Log, append: &LeaderAppend) {
         let Some((world, _)) = world::current() else { return };
         let Ok(batch) = BatchHeader::parse(&append.records) else { return };
@@ -134,7 +138,10 @@ impl ProgressCounters {
     /// The current counters for a fetch of a follower, or of a consumer.
     pub(super) fn get(&self, follower: bool) -> PartitionProgress {
         let bytes = if follower { &self.appended_bytes } else { &self.visible_bytes };
-        PartitionProgress { bytes: bytes.load(Ordering::SeqCst), events: self.events.load(Ordering::SeqCst) }
+        PartitionProgress {
+            bytes: bytes.load(Ordering::SeqCst),
+            events: self.events.load(Ordering::SeqCst),
+        }
     }
 
     pub(super) fn add_appended(&self, bytes: u64) {

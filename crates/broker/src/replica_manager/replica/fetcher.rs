@@ -5,18 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
+use milena_protocol::messages::fetch_request::{
+    FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
+};
 use milena_protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
 use milena_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use milena_protocol::messages::{FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse};
+use milena_protocol::messages::{
+    FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse,
+};
 use milena_protocol::{ErrorCode, Uuid};
 use milena_storage::{LeaderEpochFileCache, TopicPartition};
 
 /// ListOffsets: the log start offset.
 const EARLIEST_TIMESTAMP: i64 = -2;
-/// The ListOffsets timestamp for the latest offset. When a replica asks, that is the log end offset.
+/// The ListOffsets timestamp for the latest offset. When a replica asks, that is the log end
+/// offset.
 const LATEST_TIMESTAMP: i64 = -1;
-/// The session epoch of a request that asks for a new fetch session and names all partitions (KIP-227).
+/// The session epoch of a request that asks for a new fetch session and names all partitions
+/// (KIP-227).
 const INITIAL_EPOCH: i32 = 0;
 /// Pause of a partition before its quota is checked again.
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
@@ -43,7 +49,8 @@ pub(crate) struct FetcherConfig {
 }
 
 impl FetcherConfig {
-    /// Kafka's defaults, except for a shorter first backoff: a follower often gets its role before the leader does.
+    /// Kafka's defaults, except for a shorter first backoff: a follower often gets its role before
+    /// the leader does.
     pub(crate) fn new(node_id: i32, broker_epoch: i64) -> Self {
         Self {
             node_id,
@@ -95,8 +102,9 @@ pub(crate) struct FollowerAppend {
 
 /// The logs of the partitions that a [`ReplicaFetcher`] follows.
 ///
-/// Every change names a leader epoch and a topic id. The implementation checks both under the lock that guards the role. It refuses a
-/// change with FENCED_LEADER_EPOCH if the partition has a newer leader epoch, and with UNKNOWN_TOPIC_ID if another topic has the name now.
+/// Every change names a leader epoch and a topic id. The implementation checks both under the lock
+/// that guards the role. It refuses a change with FENCED_LEADER_EPOCH if the partition has a newer
+/// leader epoch, and with UNKNOWN_TOPIC_ID if another topic has the name now.
 pub(crate) trait FollowerLogs {
     /// Returns the end of the log.
     ///
@@ -104,19 +112,25 @@ pub(crate) trait FollowerLogs {
     /// If this broker does not have the partition.
     fn log_end(&mut self, partition: &FollowedPartition) -> Result<LogEnd, ErrorCode>;
 
-    /// Appends records, and advances the high watermark to the leader's, at most to the end of the log.
+    /// Appends records, and advances the high watermark to the leader's, at most to the end of the
+    /// log.
     ///
     /// # Errors
     /// If the records were not appended.
-    fn append(&mut self, partition: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode>;
+    fn append(
+        &mut self,
+        partition: &FollowedPartition,
+        append: FollowerAppend,
+    ) -> Result<(), ErrorCode>;
 
-    /// Whether a partition that is behind must wait because of `follower.replication.throttled.rate`.
+    /// Whether a partition that is behind must wait because of
+    /// `follower.replication.throttled.rate`.
     fn is_over_quota(&mut self, _partition: &FollowedPartition) -> bool {
         false
     }
 
-    /// Truncates the records that the leader does not have. `leader_end` is the end of the leader's last epoch at or below this log's last
-    /// epoch: see [`truncation_offset`].
+    /// Truncates the records that the leader does not have. `leader_end` is the end of the leader's
+    /// last epoch at or below this log's last epoch: see [`truncation_offset`].
     ///
     /// # Errors
     /// If the log was not truncated.
@@ -143,8 +157,8 @@ pub(crate) trait FollowerLogs {
     ) -> Result<(), ErrorCode>;
 }
 
-/// Returns the end offset of the reader's last epoch in the leader's log, if the reader has records that the leader does not have (KIP-595,
-/// diverging epoch).
+/// Returns the end offset of the reader's last epoch in the leader's log, if the reader has records
+/// that the leader does not have (KIP-595, diverging epoch).
 pub(crate) fn divergence(
     epochs: &LeaderEpochFileCache,
     log_end_offset: i64,
@@ -152,13 +166,15 @@ pub(crate) fn divergence(
     fetch_offset: i64,
 ) -> Option<EpochEndOffset> {
     let (epoch, end_offset) = epochs.end_offset_for(last_fetched_epoch, log_end_offset)?;
-    (epoch < last_fetched_epoch || end_offset < fetch_offset).then_some(EpochEndOffset { epoch, end_offset })
+    (epoch < last_fetched_epoch || end_offset < fetch_offset)
+        .then_some(EpochEndOffset { epoch, end_offset })
 }
 
-/// Returns the offset at which a follower must truncate its log. `leader_end` is the end of the leader's last epoch at or below the
-/// follower's last epoch.
+/// Returns the offset at which a follower must truncate its log. `leader_end` is the end of the
+/// leader's last epoch at or below the follower's last epoch.
 ///
-/// Only leader epochs decide, not the high watermark (Kafka: `AbstractFetcherThread.getOffsetTruncationState`).
+/// Only leader epochs decide, not the high watermark (Kafka:
+/// `AbstractFetcherThread.getOffsetTruncationState`).
 pub(crate) fn truncation_offset(
     epochs: &LeaderEpochFileCache,
     log_end_offset: i64,
@@ -168,7 +184,8 @@ pub(crate) fn truncation_offset(
         // All epochs of this log are newer than the leader's epoch.
         None => leader_end.end_offset,
         Some((epoch, end)) if epoch == leader_end.epoch => end.min(leader_end.end_offset),
-        // This log has no records of the leader's epoch. Truncate newer epochs; the next fetch compares an older one.
+        // This log has no records of the leader's epoch. Truncate newer epochs; the next fetch
+        // compares an older one.
         Some((_, end)) => end,
     };
     cut.min(log_end_offset)
@@ -179,18 +196,19 @@ pub(crate) fn truncation_offset(
 pub(crate) enum FetcherRequest {
     /// Fetches records.
     Fetch(FetchRequest),
-    /// Asks for the start and end offsets of the leader's logs, for a follower that is out of range.
+    /// Asks for the start and end offsets of the leader's logs, for a follower that is out of
+    /// range.
     ListOffsets(ListOffsetsRequest),
 }
 
-/// Decides what a follower fetches from one leader, and applies the responses to its logs (Kafka: `ReplicaFetcherThread`). One request is
-/// in flight at a time.
+/// Decides what a follower fetches from one leader, and applies the responses to its logs (Kafka:
+/// `ReplicaFetcherThread`). One request is in flight at a time.
 ///
-/// It uses a fetch session (KIP-227; Kafka: `FetchSessionHandler`): a request names only the partitions whose state differs from what the
-/// leader knows. Idle partitions cost nothing.
+/// It uses a fetch session (KIP-227; Kafka: `FetchSessionHandler`): a request names only the
+/// partitions whose state differs from what the leader knows. Idle partitions cost nothing.
 ///
-/// The caller sends the request from [`poll_request`](Self::poll_request), then calls one of the `handle_*` methods. Until then
-/// `poll_request` returns `None`.
+/// The caller sends the request from [`poll_request`](Self::poll_request), then calls one of the
+/// `handle_*` methods. Until then `poll_request` returns `None`.
 #[derive(Debug)]
 pub(crate) struct ReplicaFetcher {
     config: FetcherConfig,
@@ -203,8 +221,8 @@ pub(crate) struct ReplicaFetcher {
     changed: BTreeSet<TopicPartition>,
     /// Partitions in backoff, sorted by the end of it.
     delayed: BTreeSet<(Duration, TopicPartition)>,
-    /// Rotates the order of the partitions in requests without a session, so that all of them get a share of the response. In a session the
-    /// leader does this.
+    /// Rotates the order of the partitions in requests without a session, so that all of them get a
+    /// share of the response. In a session the leader does this.
     rotation: usize,
 }
 
@@ -227,7 +245,8 @@ struct PartitionFetchState {
     phase: FetchPhase,
     /// End of the backoff.
     delayed_until: Duration,
-    /// The leader's high watermark from the last response. A log that ends before it is not in sync.
+    /// The leader's high watermark from the last response. A log that ends before it is not in
+    /// sync.
     leader_high_watermark: i64,
     /// Whether this leader has confirmed that the log does not differ from its own.
     is_confirmed: bool,
@@ -240,8 +259,8 @@ struct PartitionFetchState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FetchPhase {
     Fetching,
-    /// The leader does not have the follower's next offset. The fetcher asks for the log end offset, and for the log start offset if the
-    /// follower is not ahead.
+    /// The leader does not have the follower's next offset. The fetcher asks for the log end
+    /// offset, and for the log start offset if the follower is not ahead.
     OutOfRange {
         timestamp: i64,
     },
@@ -278,7 +297,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Starts to follow a partition from the end of its log. For a followed partition it sets the new leader epoch.
+    /// Starts to follow a partition from the end of its log. For a followed partition it sets the
+    /// new leader epoch.
     pub(crate) fn add_partition(&mut self, partition: FollowedPartition) {
         self.remove_partition(&partition.name);
         let topic = || (partition.name.topic.as_str().into(), 0);
@@ -393,7 +413,8 @@ impl ReplicaFetcher {
         now: Duration,
     ) {
         let Some(state) = self.partitions.get_mut(&name) else { return };
-        let Some(requested_offset) = state.in_session.as_ref().map(|asked| asked.fetch_offset) else {
+        let Some(requested_offset) = state.in_session.as_ref().map(|asked| asked.fetch_offset)
+        else {
             return;
         };
         match state.process_partition_data(requested_offset, data, logs) {
@@ -440,7 +461,8 @@ impl ReplicaFetcher {
         self.changed.extend(asked.into_keys());
     }
 
-    /// Called when the request in flight gets no response: the connection was lost or the request timed out.
+    /// Called when the request in flight gets no response: the connection was lost or the request
+    /// timed out.
     pub(crate) fn handle_disconnect(&mut self, now: Duration) {
         let in_flight = self.in_flight.take();
         self.back_off_all(in_flight, now);
@@ -450,7 +472,8 @@ impl ReplicaFetcher {
     pub(crate) fn handle_cancelled(&mut self) {
         match self.in_flight.take() {
             Some(InFlightFetch::ListOffsets(asked)) => self.changed.extend(asked.into_keys()),
-            // The leader may or may not have processed the request, so the session epoch is unknown.
+            // The leader may or may not have processed the request, so the session epoch is
+            // unknown.
             Some(InFlightFetch::Fetch) => self.reset_session(),
             None => {}
         }
@@ -495,7 +518,8 @@ impl ReplicaFetcher {
             }
             match topics.last_mut().filter(|topic| topic.topic_id == state.followed.topic_id) {
                 Some(topic) => topic.partitions.push(partition),
-                // By id only: the versions with high watermarks and broker epochs have no topic names.
+                // By id only: the versions with high watermarks and broker epochs have no topic
+                // names.
                 None => topics.push(FetchTopic {
                     topic_id: state.followed.topic_id,
                     partitions: vec![partition],
@@ -523,7 +547,11 @@ impl ReplicaFetcher {
         }))
     }
 
-    fn list_offsets(&mut self, logs: &mut impl FollowerLogs, now: Duration) -> Option<FetcherRequest> {
+    fn list_offsets(
+        &mut self,
+        logs: &mut impl FollowerLogs,
+        now: Duration,
+    ) -> Option<FetcherRequest> {
         let is_out_of_range = |name: &TopicPartition| {
             self.partitions.get(name).is_some_and(|state| state.phase != FetchPhase::Fetching)
         };
@@ -550,7 +578,10 @@ impl ReplicaFetcher {
             match topics.last_mut().filter(|topic| topic.name == name.topic) {
                 Some(topic) => topic.partitions.push(partition),
                 None => {
-                    topics.push(ListOffsetsTopic { name: name.topic.clone(), partitions: vec![partition] });
+                    topics.push(ListOffsetsTopic {
+                        name: name.topic.clone(),
+                        partitions: vec![partition],
+                    });
                 }
             }
             asked.insert(name, end);
@@ -560,7 +591,11 @@ impl ReplicaFetcher {
         }
         self.in_flight = Some(InFlightFetch::ListOffsets(asked));
         let replica_id = self.config.node_id;
-        Some(FetcherRequest::ListOffsets(ListOffsetsRequest { replica_id, topics, ..Default::default() }))
+        Some(FetcherRequest::ListOffsets(ListOffsetsRequest {
+            replica_id,
+            topics,
+            ..Default::default()
+        }))
     }
 
     /// Starts a new session with the next request, which names all partitions.
@@ -579,7 +614,8 @@ impl ReplicaFetcher {
             None => return,
             Some(InFlightFetch::ListOffsets(asked)) => asked.into_keys().collect(),
             Some(InFlightFetch::Fetch) => {
-                let in_session = self.partitions.iter().filter(|(_, state)| state.in_session.is_some());
+                let in_session =
+                    self.partitions.iter().filter(|(_, state)| state.in_session.is_some());
                 let asked = in_session.map(|(name, _)| name.clone()).collect();
                 self.reset_session();
                 asked
@@ -604,10 +640,16 @@ impl ReplicaFetcher {
 }
 
 impl FetcherSession {
-    /// Updates the session for the next request. Returns false if the leader has the partition in this state already.
-    fn update_partition(&mut self, state: &mut PartitionFetchState, asked: &FetchPartition) -> bool {
+    /// Updates the session for the next request. Returns false if the leader has the partition in
+    /// this state already.
+    fn update_partition(
+        &mut self,
+        state: &mut PartitionFetchState,
+        asked: &FetchPartition,
+    ) -> bool {
         if let Some(known) = &state.in_session {
-            // Ignore the high watermark in this comparison, because the leader tracks the ones that it has sent.
+            // Ignore the high watermark in this comparison, because the leader tracks the ones that
+            // it has sent.
             let asked = FetchPartition { high_watermark: known.high_watermark, ..asked.clone() };
             if *known == asked {
                 return false;
@@ -619,7 +661,8 @@ impl FetcherSession {
         true
     }
 
-    /// Removes a partition from the session with the next request. When it is added again, the leader sends its full state.
+    /// Removes a partition from the session with the next request. When it is added again, the
+    /// leader sends its full state.
     fn forget(&mut self, state: &mut PartitionFetchState) {
         if state.in_session.take().is_some() {
             self.partitions -= 1;
@@ -639,8 +682,9 @@ impl FetcherSession {
 }
 
 impl PartitionFetchState {
-    /// Applies the leader's data, if the log still ends at the requested offset. Returns whether the partition stays in the session:
-    /// otherwise the follower does not know the state that the leader has for it.
+    /// Applies the leader's data, if the log still ends at the requested offset. Returns whether
+    /// the partition stays in the session: otherwise the follower does not know the state that the
+    /// leader has for it.
     fn process_partition_data(
         &mut self,
         requested_offset: i64,
@@ -657,8 +701,9 @@ impl PartitionFetchState {
                 logs.truncate(&self.followed, &data.diverging_epoch)?;
             }
             ErrorCode::NONE => {
-                // If the leader's log starts where ours ends, it has no record or epoch with which to detect a divergence. If we kept our
-                // log, uncommitted records that the leader has replaced would stay in the producer state, and be visible again if a crash
+                // If the leader's log starts where ours ends, it has no record or epoch with which
+                // to detect a divergence. If we kept our log, uncommitted records that the leader
+                // has replaced would stay in the producer state, and be visible again if a crash
                 // loses the new log start offset.
                 let is_uncompared = !self.is_confirmed
                     && data.log_start_offset == requested_offset
@@ -684,7 +729,8 @@ impl PartitionFetchState {
         Ok(true)
     }
 
-    /// Applies the start or end offset of the leader's log (Kafka: `AbstractFetcherThread.fetchOffsetAndTruncate`).
+    /// Applies the start or end offset of the leader's log (Kafka:
+    /// `AbstractFetcherThread.fetchOffsetAndTruncate`).
     fn handle_offset(
         &mut self,
         requested_offset: i64,
@@ -695,7 +741,9 @@ impl PartitionFetchState {
             return Ok(());
         }
         match self.phase {
-            FetchPhase::OutOfRange { timestamp: LATEST_TIMESTAMP } if offset >= requested_offset => {
+            FetchPhase::OutOfRange { timestamp: LATEST_TIMESTAMP }
+                if offset >= requested_offset =>
+            {
                 self.phase = FetchPhase::OutOfRange { timestamp: EARLIEST_TIMESTAMP };
                 return Ok(());
             }

@@ -41,7 +41,8 @@ pub(crate) enum Role {
 pub(crate) struct AlterPartition {
     /// The leader epoch.
     pub(crate) leader_epoch: i32,
-    /// The partition epoch that the change is based on. The controller rejects the request if it has a newer one.
+    /// The partition epoch that the change is based on. The controller rejects the request if it
+    /// has a newer one.
     pub(crate) partition_epoch: i32,
     /// The new in-sync replicas with their broker epochs, −1 for an unknown epoch (KIP-903).
     pub(crate) isr: Vec<(i32, i64)>,
@@ -79,7 +80,8 @@ pub(crate) struct FollowerFetch {
 pub(crate) struct Changes {
     /// The new high watermark, if it has changed.
     pub(crate) high_watermark: Option<i64>,
-    /// A request to the controller. The caller repeats it until there is a response. There is one at a time.
+    /// A request to the controller. The caller repeats it until there is a response. There is one
+    /// at a time.
     pub(crate) alter_partition: Option<AlterPartition>,
 }
 
@@ -87,8 +89,8 @@ pub(crate) struct Changes {
 ///
 /// Invariants on a leader:
 /// - It is in its own ISR.
-/// - The high watermark is at most the smallest log end offset of all replicas in the ISR, or that may be in it soon (Kafka: `maximalIsr`),
-///   whether or not a pending change succeeds.
+/// - The high watermark is at most the smallest log end offset of all replicas in the ISR, or that
+///   may be in it soon (Kafka: `maximalIsr`), whether or not a pending change succeeds.
 /// - The high watermark never decreases within a leader epoch.
 /// - The high watermark does not advance while the ISR is smaller than the minimum (KIP-966).
 #[derive(Debug, Clone)]
@@ -102,7 +104,8 @@ pub(crate) struct ReplicationState {
     /// Log end offset of this replica.
     log_end_offset: i64,
     high_watermark: i64,
-    /// Start offset of this leader's epoch. A follower whose log ends before it may have different records.
+    /// Start offset of this leader's epoch. A follower whose log ends before it may have different
+    /// records.
     epoch_start_offset: i64,
     /// The log end offset when this broker took over from another leader.
     takeover_offset: i64,
@@ -126,12 +129,13 @@ struct Follower {
     log_end_offset: i64,
     log_start_offset: i64,
     broker_epoch: i64,
-    /// Last time at which the follower had all records of the leader; `None` if never in this epoch.
+    /// Last time at which the follower had all records of the leader; `None` if never in this
+    /// epoch.
     caught_up_at: Option<Duration>,
     /// Time of the last fetch, and the leader's log end offset at that time.
     last_fetch: Option<(Duration, i64)>,
-    /// Set while the follower has all records. Its requests then omit the partition, so the time of the session's last request counts for
-    /// it.
+    /// Set while the follower has all records. Its requests then omit the partition, so the time of
+    /// the session's last request counts for it.
     idle_session: Option<Arc<SessionClock>>,
 }
 
@@ -167,8 +171,8 @@ impl Follower {
 }
 
 impl ReplicationState {
-    /// Creates the state of a replica without a role. `high_watermark` is the checkpointed one, `lag_time_max` is
-    /// `replica.lag.time.max.ms`.
+    /// Creates the state of a replica without a role. `high_watermark` is the checkpointed one,
+    /// `lag_time_max` is `replica.lag.time.max.ms`.
     pub(crate) fn new(
         node_id: i32,
         lag_time_max: Duration,
@@ -191,8 +195,8 @@ impl ReplicationState {
         }
     }
 
-    /// Applies the role from the controller. Returns `None` if the leader epoch is not newer. `log_end_offset` is the current end of the
-    /// log.
+    /// Applies the role from the controller. Returns `None` if the leader epoch is not newer.
+    /// `log_end_offset` is the current end of the log.
     pub(crate) fn update_roles(
         &mut self,
         roles: Roles,
@@ -219,7 +223,8 @@ impl ReplicationState {
         }
     }
 
-    /// Resets what is known of the followers: they may have lost or truncated records since the last epoch.
+    /// Resets what is known of the followers: they may have lost or truncated records since the
+    /// last epoch.
     fn become_leader(&mut self, now: Duration) -> Changes {
         self.role = Role::Leader;
         self.epoch_start_offset = self.log_end_offset;
@@ -261,11 +266,12 @@ impl ReplicationState {
         Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
     }
 
-    /// Records that a follower fetches from an offset, so it has all records before it (Kafka: `Partition.updateFollowerFetchState`).
+    /// Records that a follower fetches from an offset, so it has all records before it (Kafka:
+    /// `Partition.updateFollowerFetchState`).
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, UNKNOWN_TOPIC_OR_PARTITION if the other broker has no replica,
-    /// STALE_BROKER_EPOCH if it has restarted since the request.
+    /// NOT_LEADER_OR_FOLLOWER if this broker is not the leader, UNKNOWN_TOPIC_OR_PARTITION if the
+    /// other broker has no replica, STALE_BROKER_EPOCH if it has restarted since the request.
     pub(crate) fn update_follower_fetch_state(
         &mut self,
         fetch: FollowerFetch,
@@ -283,9 +289,10 @@ impl ReplicationState {
         }
         if fetch.offset >= leader_end {
             follower.caught_up_at = Some(now);
-        } else if let Some((at, end)) = follower.last_fetch.filter(|(_, end)| fetch.offset >= *end) {
-            // The follower has all records that existed at its previous fetch. Without this rule, a busy leader would never have in-sync
-            // followers.
+        } else if let Some((at, end)) = follower.last_fetch.filter(|(_, end)| fetch.offset >= *end)
+        {
+            // The follower has all records that existed at its previous fetch. Without this rule, a
+            // busy leader would never have in-sync followers.
             debug_assert!(end <= leader_end, "a leader's log does not shrink");
             follower.caught_up_at = follower.caught_up_at.max(Some(at));
         }
@@ -297,10 +304,12 @@ impl ReplicationState {
         Ok(Changes { high_watermark, alter_partition: self.maybe_expand_isr(fetch.replica) })
     }
 
-    /// Marks a follower with all records as idle: its session's requests omit the partition from now on.
+    /// Marks a follower with all records as idle: its session's requests omit the partition from
+    /// now on.
     pub(crate) fn set_follower_idle(&mut self, replica: i32, session: &Arc<SessionClock>) {
         let leader_end = self.log_end_offset;
-        if let Some(follower) = self.followers.get_mut(&replica).filter(|it| it.log_end_offset == leader_end)
+        if let Some(follower) =
+            self.followers.get_mut(&replica).filter(|it| it.log_end_offset == leader_end)
         {
             follower.idle_session = Some(Arc::clone(session));
         }
@@ -314,22 +323,27 @@ impl ReplicationState {
     }
 
     /// Records the log start offset of a follower. Returns whether it has changed.
-    pub(crate) fn update_follower_log_start(&mut self, replica: i32, log_start_offset: i64) -> bool {
+    pub(crate) fn update_follower_log_start(
+        &mut self,
+        replica: i32,
+        log_start_offset: i64,
+    ) -> bool {
         let Some(follower) = self.followers.get_mut(&replica) else { return false };
         let has_changed = follower.log_start_offset != log_start_offset;
         follower.log_start_offset = log_start_offset;
         has_changed
     }
 
-    /// The smallest log start offset of all live replicas. `own` is this leader's. Negative if a live follower has not sent its log start
-    /// offset in this leader epoch.
+    /// The smallest log start offset of all live replicas. `own` is this leader's. Negative if a
+    /// live follower has not sent its log start offset in this leader epoch.
     pub(crate) fn low_watermark(&self, own: i64, is_alive: impl Fn(i32) -> bool) -> i64 {
         let live = self.followers.iter().filter(|(id, _)| is_alive(**id));
         live.map(|(_, follower)| follower.log_start_offset).fold(own, i64::min)
     }
 
-    /// Called when a follower's broker is not alive. If the follower is outside the ISR, the high watermark ignores it until its next
-    /// fetch. Removing it from the ISR is left to the controller (Kafka: `Partition.isReplicaIsrEligible`).
+    /// Called when a follower's broker is not alive. If the follower is outside the ISR, the high
+    /// watermark ignores it until its next fetch. Removing it from the ISR is left to the
+    /// controller (Kafka: `Partition.isReplicaIsrEligible`).
     pub(crate) fn handle_follower_failure(&mut self, replica: i32, now: Duration) -> Changes {
         if self.role != Role::Leader || self.in_maximal_isr(replica) {
             return Changes::default();
@@ -357,8 +371,8 @@ impl ReplicationState {
         Changes { high_watermark, alter_partition: shrinks.then(|| self.propose(keep)) }
     }
 
-    /// Applies the controller's response to `request`. If the outcome is unknown, the returned changes contain the request again; the
-    /// caller sends it after a pause.
+    /// Applies the controller's response to `request`. If the outcome is unknown, the returned
+    /// changes contain the request again; the caller sends it after a pause.
     pub(crate) fn handle_alter_partition_response(
         &mut self,
         request: &AlterPartition,
@@ -372,12 +386,17 @@ impl ReplicationState {
         match result {
             AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr } => {
                 // A newer leader epoch arrives with the controller's next LeaderAndIsr.
-                if leader_epoch == self.roles.leader_epoch && partition_epoch >= self.roles.partition_epoch {
+                if leader_epoch == self.roles.leader_epoch
+                    && partition_epoch >= self.roles.partition_epoch
+                {
                     self.roles.partition_epoch = partition_epoch;
                     self.isr = isr.into_iter().collect();
                     self.pending_isr = None;
                 }
-                Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
+                Changes {
+                    high_watermark: self.maybe_increment_high_watermark(now),
+                    alter_partition: None,
+                }
             }
             // The controller has certainly not changed the ISR.
             AlterPartitionResult::Failed(
@@ -385,9 +404,13 @@ impl ReplicationState {
             ) => {
                 self.pending_isr = None;
                 self.ignore_refused_followers(request);
-                Changes { high_watermark: self.maybe_increment_high_watermark(now), alter_partition: None }
+                Changes {
+                    high_watermark: self.maybe_increment_high_watermark(now),
+                    alter_partition: None,
+                }
             }
-            // The controller has a newer state and sends it with its next LeaderAndIsr. Until then, both ISRs are possible.
+            // The controller has a newer state and sends it with its next LeaderAndIsr. Until then,
+            // both ISRs are possible.
             AlterPartitionResult::Failed(
                 ErrorCode::FENCED_LEADER_EPOCH
                 | ErrorCode::INVALID_UPDATE_VERSION
@@ -402,8 +425,8 @@ impl ReplicationState {
         }
     }
 
-    /// Records an append on a follower, with the leader's high watermark. The follower's high watermark does not decrease, although that of
-    /// a new leader may be lower at first.
+    /// Records an append on a follower, with the leader's high watermark. The follower's high
+    /// watermark does not decrease, although that of a new leader may be lower at first.
     pub(crate) fn record_follower_append(
         &mut self,
         log_end_offset: i64,
@@ -418,14 +441,15 @@ impl ReplicationState {
         }
     }
 
-    /// Records that the log was truncated to `log_end_offset`. That is below the high watermark only after an unclean election, or if the
-    /// log restarts at the leader's start offset.
+    /// Records that the log was truncated to `log_end_offset`. That is below the high watermark
+    /// only after an unclean election, or if the log restarts at the leader's start offset.
     pub(crate) fn record_truncation(&mut self, log_end_offset: i64) {
         self.log_end_offset = log_end_offset;
         self.high_watermark = self.high_watermark.min(log_end_offset);
     }
 
-    /// Records a new log start offset, from DeleteRecords or a restarted log. The high watermark is never below it.
+    /// Records a new log start offset, from DeleteRecords or a restarted log. The high watermark is
+    /// never below it.
     pub(crate) fn record_log_start(&mut self, log_start_offset: i64) {
         self.high_watermark = self.high_watermark.max(log_start_offset).min(self.log_end_offset);
     }
@@ -482,11 +506,14 @@ impl ReplicationState {
         (end != UNKNOWN_OFFSET).then_some(end)
     }
 
-    /// The in-sync followers that a consumer can read `offset` from, the one with the longest log first (KIP-392).
+    /// The in-sync followers that a consumer can read `offset` from, the one with the longest log
+    /// first (KIP-392).
     pub(crate) fn preferred_read_replicas(&self, offset: i64) -> Vec<i32> {
         let in_sync = self.followers.iter().filter(|(id, _)| self.isr.contains(id));
         let mut readable: Vec<_> = in_sync
-            .filter(|(_, follower)| (follower.log_start_offset..=follower.log_end_offset).contains(&offset))
+            .filter(|(_, follower)| {
+                (follower.log_start_offset..=follower.log_end_offset).contains(&offset)
+            })
             .map(|(id, follower)| (follower.log_end_offset, *id))
             .collect();
         readable.sort_unstable_by_key(|(end, id)| (std::cmp::Reverse(*end), *id));
@@ -494,7 +521,8 @@ impl ReplicationState {
     }
 
     fn in_maximal_isr(&self, replica: i32) -> bool {
-        let pending_isr = self.pending_isr.as_ref().is_some_and(|pending| pending.isr.contains(&replica));
+        let pending_isr =
+            self.pending_isr.as_ref().is_some_and(|pending| pending.isr.contains(&replica));
         pending_isr || self.isr.contains(&replica)
     }
 
@@ -504,21 +532,27 @@ impl ReplicationState {
 
     /// Advances the high watermark, if possible (Kafka: `Partition.maybeIncrementLeaderHW`).
     fn maybe_increment_high_watermark(&mut self, now: Duration) -> Option<i64> {
-        // Every replica that the controller could elect must have all records below the high watermark. That has two consequences.
+        // Every replica that the controller could elect must have all records below the high
+        // watermark. That has two consequences.
         //
-        // While a change of the ISR is pending, the members of both the old and the proposed ISR count. Suppose that we have asked to add
-        // broker 3, and the controller has agreed, but its response is delayed. If we acknowledged a record without broker 3 and then died,
-        // broker 3 could be elected without that record. The same holds for a removal that the controller has not made yet.
+        // While a change of the ISR is pending, the members of both the old and the proposed ISR
+        // count. Suppose that we have asked to add broker 3, and the controller has agreed, but its
+        // response is delayed. If we acknowledged a record without broker 3 and then died, broker 3
+        // could be elected without that record. The same holds for a removal that the controller
+        // has not made yet.
         //
-        // And while the ISR is below the minimum, the high watermark stands still. The controller relies on this when it keeps the replicas
-        // that have dropped out as eligible leaders (KIP-966).
+        // And while the ISR is below the minimum, the high watermark stands still. The controller
+        // relies on this when it keeps the replicas that have dropped out as eligible leaders
+        // (KIP-966).
         if self.role != Role::Leader || self.isr.len() < self.min_isr() {
             return None;
         }
         let mut least = self.log_end_offset;
         for (id, follower) in &self.followers {
-            // Wait for a follower that is about to join the ISR. Otherwise it may never catch up with the high watermark.
-            let joining = follower.log_end_offset != UNKNOWN_OFFSET && self.is_caught_up(follower, now);
+            // Wait for a follower that is about to join the ISR. Otherwise it may never catch up
+            // with the high watermark.
+            let joining =
+                follower.log_end_offset != UNKNOWN_OFFSET && self.is_caught_up(follower, now);
             if joining || self.in_maximal_isr(*id) {
                 least = least.min(follower.log_end_offset);
             }
@@ -530,11 +564,15 @@ impl ReplicationState {
         Some(least)
     }
 
-    /// Requests that a follower that has caught up joins the ISR (Kafka: `Partition.maybeExpandIsr`).
+    /// Requests that a follower that has caught up joins the ISR (Kafka:
+    /// `Partition.maybeExpandIsr`).
     fn maybe_expand_isr(&mut self, replica: i32) -> Option<AlterPartition> {
         let follower = self.followers.get(&replica)?;
         let reached = self.high_watermark.max(self.epoch_start_offset);
-        if self.pending_isr.is_some() || self.isr.contains(&replica) || follower.log_end_offset < reached {
+        if self.pending_isr.is_some()
+            || self.isr.contains(&replica)
+            || follower.log_end_offset < reached
+        {
             return None;
         }
         let mut isr = self.isr.clone();
@@ -542,8 +580,9 @@ impl ReplicationState {
         Some(self.propose(isr))
     }
 
-    /// Makes the high watermark ignore followers that the controller refused, until their next fetch. Such a broker may be shutting down:
-    /// without this, every append would wait for it until it lags for too long.
+    /// Makes the high watermark ignore followers that the controller refused, until their next
+    /// fetch. Such a broker may be shutting down: without this, every append would wait for it
+    /// until it lags for too long.
     fn ignore_refused_followers(&mut self, request: &AlterPartition) {
         for (id, _) in request.isr.iter().filter(|(id, _)| !self.isr.contains(id)) {
             if let Some(follower) = self.followers.get_mut(id) {
@@ -553,7 +592,8 @@ impl ReplicationState {
     }
 
     fn propose(&mut self, isr: BTreeSet<i32>) -> AlterPartition {
-        let epoch_of = |id: &i32| self.followers.get(id).map_or(-1, |follower| follower.broker_epoch);
+        let epoch_of =
+            |id: &i32| self.followers.get(id).map_or(-1, |follower| follower.broker_epoch);
         let request = AlterPartition {
             leader_epoch: self.roles.leader_epoch,
             partition_epoch: self.roles.partition_epoch,

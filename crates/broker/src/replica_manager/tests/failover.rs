@@ -1,4 +1,5 @@
-//! A cluster over real sockets whose leaders are killed, or lose their disks, while records are produced.
+//! A cluster over real sockets whose leaders are killed, or lose their disks, while records are
+//! produced.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,27 +44,38 @@ impl Produced {
                 ticks.tick().await;
             }
         };
-        let offset = timeout(WAIT_TIMEOUT, trying).await.expect("no leader acknowledges the record");
-        assert_eq!(self.acknowledged.insert(offset, value), None, "offset {offset} was acknowledged before");
+        let offset =
+            timeout(WAIT_TIMEOUT, trying).await.expect("no leader acknowledges the record");
+        assert_eq!(
+            self.acknowledged.insert(offset, value),
+            None,
+            "offset {offset} was acknowledged before"
+        );
     }
 
     async fn try_to_produce(&self, value: &str) -> Option<i64> {
-        let mut connection = connect(self.cluster.brokers.get(&self.leader())?.address()).await.ok()?;
+        let mut connection =
+            connect(self.cluster.brokers.get(&self.leader())?.address()).await.ok()?;
         let records = record(value.as_bytes(), Seal::default());
-        let request = ProduceRequest { timeout_ms: 1_000, ..produce_request(self.topic, 0, records, -1) };
+        let request =
+            ProduceRequest { timeout_ms: 1_000, ..produce_request(self.topic, 0, records, -1) };
         let response = connection.call(13, &request).await.ok()?;
         let outcome = &response.responses[0].partition_responses[0];
         (outcome.error_code == ErrorCode::NONE).then_some(outcome.base_offset)
     }
 
-    /// Asserts that `count` records were acknowledged, and that all replicas have each of them at its acknowledged offset.
+    /// Asserts that `count` records were acknowledged, and that all replicas have each of them at
+    /// its acknowledged offset.
     async fn check(&self, count: usize) {
         self.cluster.wait("one log", logs_agree).await;
         let mut found = BTreeMap::new();
         for batch in RecordBatches::new(log(&self.cluster, 1).unwrap()) {
             for record in batch.unwrap().records(1024).unwrap() {
                 let record = record.unwrap();
-                found.insert(record.offset, String::from_utf8(record.value.unwrap().to_vec()).unwrap());
+                found.insert(
+                    record.offset,
+                    String::from_utf8(record.value.unwrap().to_vec()).unwrap(),
+                );
             }
         }
         assert_eq!(self.acknowledged.len(), count);
@@ -111,7 +123,8 @@ async fn log_31_no_acked_record_is_lost_when_leader_disks_fail() {
         }
         let leader = produced.leader();
         let disk = produced.cluster.disks[&leader].clone();
-        let fail = if round % 2 == 0 { DiskFaults::set_full } else { DiskFaults::set_failing_syncs };
+        let fail =
+            if round % 2 == 0 { DiskFaults::set_full } else { DiskFaults::set_failing_syncs };
         fail(&disk, true);
         for record in 0..5 {
             produced.produce(format!("{round} after {record}")).await;

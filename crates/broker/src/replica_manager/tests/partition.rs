@@ -73,8 +73,11 @@ fn replication_28_replaced_deleted_records_survive_a_kill() {
 fn replication_28_replaced_records_are_dirty_after_a_kill() {
     let fs = MemoryFileSystem::shared();
     let compacted = |manager: &ReplicaManager| {
-        let config =
-            [("cleanup.policy", "compact"), ("segment.bytes", "1048576"), ("min.cleanable.dirty.ratio", "0")];
+        let config = [
+            ("cleanup.policy", "compact"),
+            ("segment.bytes", "1048576"),
+            ("min.cleanable.dirty.ratio", "0"),
+        ];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned()));
         manager.configs.set_topic("t", &config.into());
     };
@@ -135,7 +138,8 @@ fn replication_24_follower_with_an_old_leader_epoch_is_fenced() {
     append(&partition, Duration::ZERO);
     // The role changes between the check of the fetch and its result.
     manager.become_leader_or_follower(&[role(TOPIC, OWN, 2, &[OWN, OTHER])]);
-    let fetched = |epoch| partition.update_follower_fetch_state(fetch_from(3), epoch, Duration::ZERO);
+    let fetched =
+        |epoch| partition.update_follower_fetch_state(fetch_from(3), epoch, Duration::ZERO);
     assert_eq!(fetched(1), Err(ErrorCode::FENCED_LEADER_EPOCH));
     assert_eq!(partition.high_watermark(), 0);
     assert_eq!(fetched(2), Ok(()));
@@ -153,7 +157,10 @@ fn replication_24_replaced_append_is_not_acknowledged() {
     logs.truncate_to(&followed(1), 0).unwrap();
     logs.append(&followed(1), records_at(0, 3)).unwrap();
     manager.become_leader_or_follower(&[role(TOPIC, OWN, 2, &[OWN, OTHER])]);
-    assert_eq!(partition.check_enough_replicas(&appended), Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)));
+    assert_eq!(
+        partition.check_enough_replicas(&appended),
+        Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+    );
 }
 
 #[test]
@@ -194,13 +201,17 @@ fn new_leader_knows_its_high_watermark_after_a_fetch() {
 #[test]
 fn append_decided_before_a_leader_change_is_rejected() {
     let manager = manager(&MemoryFileSystem::shared());
-    let leads =
-        |epoch, leader| manager.become_leader_or_follower(&[role(TOPIC, leader, epoch, &[OWN, OTHER])]);
+    let leads = |epoch, leader| {
+        manager.become_leader_or_follower(&[role(TOPIC, leader, epoch, &[OWN, OTHER])])
+    };
     leads(1, OWN);
     let partition = manager.partition("t", 0).unwrap();
     let append = |led_since| {
         let append = LeaderAppend { led_since, ..leader_append(records(), Duration::ZERO) };
-        partition.append_and_wait(&append).map(|appended| appended.led_since).map_err(|refusal| refusal.code)
+        partition
+            .append_and_wait(&append)
+            .map(|appended| appended.led_since)
+            .map_err(|refusal| refusal.code)
     };
     leads(2, OWN);
     assert_eq!(append(partition.leads_since()), Ok(1), "the broker was the leader all the time");
@@ -209,7 +220,11 @@ fn append_decided_before_a_leader_change_is_rejected() {
     assert_eq!(append(Some(1)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     assert_eq!((append(Some(4)), append(None)), (Ok(4), Ok(4)));
     leads(6, OWN);
-    assert_eq!(append(Some(4)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER), "another broker may have led");
+    assert_eq!(
+        append(Some(4)),
+        Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        "another broker may have led"
+    );
 }
 
 #[test]
@@ -222,7 +237,8 @@ fn replication_27_append_ignores_a_late_follower() {
     append(&partition, Duration::ZERO);
     partition.update_follower_fetch_state(fetch_from(0), 1, Duration::ZERO).unwrap();
     append(&partition, Duration::ZERO);
-    // The follower has all records of its previous fetch and may join the ISR soon, so the high watermark waits for it.
+    // The follower has all records of its previous fetch and may join the ISR soon, so the high
+    // watermark waits for it.
     partition.update_follower_fetch_state(fetch_from(3), 1, Duration::ZERO).unwrap();
     append(&partition, Duration::ZERO);
     assert_eq!((partition.high_watermark(), partition.reader().log_end_offset()), (6, 9));
@@ -296,7 +312,11 @@ fn replication_24_stopped_replica_keeps_its_high_watermark() {
     let fs = MemoryFileSystem::shared();
     let first = manager(&fs);
     first.become_leader_or_follower(&[role(TOPIC, OWN, 0, &[OWN])]);
-    first.partition("t", 0).unwrap().append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+    first
+        .partition("t", 0)
+        .unwrap()
+        .append_and_wait(&leader_append(records(), Duration::ZERO))
+        .unwrap();
     stop_replica(&first, false);
     first.close_logs().unwrap();
     drop(first);
@@ -321,7 +341,9 @@ fn lead_with_isr(manager: &ReplicaManager, leader_epoch: i32, isr: &[i32]) {
 }
 
 fn set_min_isr(manager: &ReplicaManager, min_isr: &str) {
-    manager.configs.set_topic("t", &[("min.insync.replicas".to_owned(), min_isr.to_owned())].into());
+    manager
+        .configs
+        .set_topic("t", &[("min.insync.replicas".to_owned(), min_isr.to_owned())].into());
     manager.topic_configs_changed("t");
 }
 
@@ -355,7 +377,8 @@ fn requests_are_checked_against_the_leader_epoch() {
     let manager = manager(&MemoryFileSystem::shared());
     manager.become_leader_or_follower(&[role(TOPIC, OWN, 3, &[OWN, OTHER])]);
     let partition = manager.partition("t", 0).unwrap();
-    let (fenced, unknown) = (Err(ErrorCode::FENCED_LEADER_EPOCH), Err(ErrorCode::UNKNOWN_LEADER_EPOCH));
+    let (fenced, unknown) =
+        (Err(ErrorCode::FENCED_LEADER_EPOCH), Err(ErrorCode::UNKNOWN_LEADER_EPOCH));
     assert_eq!(
         [-1, 0, 2, 3, 4].map(|epoch| partition.check_leader(epoch)),
         [Ok(()), fenced, fenced, Ok(()), unknown]
@@ -389,9 +412,13 @@ fn leader_finds_the_offsets_of_its_epochs() {
         [(0, 3), (2, 6), (5, 9), (-1, -1)]
     );
     assert_eq!([2, 3, 9].map(|offset| partition.epoch_for_offset(offset)), [0, 2, 5]);
-    let diverging =
-        |(epoch, offset)| partition.diverging_epoch(epoch, offset).map(|end| (end.epoch, end.end_offset));
-    assert_eq!([(-1, 4), (0, 3), (0, 4), (1, 2)].map(diverging), [None, None, Some((0, 3)), Some((0, 3))]);
+    let diverging = |(epoch, offset)| {
+        partition.diverging_epoch(epoch, offset).map(|end| (end.epoch, end.end_offset))
+    };
+    assert_eq!(
+        [(-1, 4), (0, 3), (0, 4), (1, 2)].map(diverging),
+        [None, None, Some((0, 3)), Some((0, 3))]
+    );
     assert_eq!((partition.last_stable_offset(), partition.delete_records(-1)), (9, Ok(9)));
     assert_eq!(partition.low_watermark(|_| true), Ok(9));
 }
@@ -403,7 +430,8 @@ fn waiting_append_fails_when_its_partition_is_given_up() {
         (Partition::go_offline, ErrorCode::KAFKA_STORAGE_ERROR),
     ] {
         let (_manager, partition) = leader_with_min_isr("1", &[OWN, OTHER]);
-        let appended = partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
+        let appended =
+            partition.append_and_wait(&leader_append(records(), Duration::ZERO)).unwrap();
         let events = partition.progress(false).events;
         give_up(&partition);
         assert_eq!(
@@ -421,7 +449,10 @@ fn follower_that_is_given_up_accepts_no_records() {
         manager.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OTHER, OWN])]);
         let partition = manager.partition("t", 0).unwrap();
         give_up(&partition);
-        assert_eq!(partition.append_as_follower(1, records_at(0, 3), 0), Err(ErrorCode::FENCED_LEADER_EPOCH));
+        assert_eq!(
+            partition.append_as_follower(1, records_at(0, 3), 0),
+            Err(ErrorCode::FENCED_LEADER_EPOCH)
+        );
     }
 }
 
@@ -431,7 +462,9 @@ fn follower_moves_its_start_with_the_leader() {
     manager.become_leader_or_follower(&[role(TOPIC, OTHER, 1, &[OTHER, OWN])]);
     let partition = manager.partition("t", 0).unwrap();
     assert!(partition.follower_append_may_wait(&records(), 0), "an empty log may have to restart");
-    partition.append_as_follower(1, FollowerAppend { log_start_offset: 2, ..records_at(0, 3) }, 0).unwrap();
+    partition
+        .append_as_follower(1, FollowerAppend { log_start_offset: 2, ..records_at(0, 3) }, 0)
+        .unwrap();
     assert_eq!(partition.log_end().start_offset, 2);
     assert!(!partition.follower_append_may_wait(&records_at(3, 3).records, 0));
     partition.truncate_fully_and_start_at(1, 20, 0).unwrap();
@@ -443,8 +476,9 @@ fn follower_moves_its_start_with_the_leader() {
 #[test]
 fn progress_counts_the_bytes_that_each_reader_can_fetch() {
     let size = records().len() as u64;
-    let bytes =
-        |partition: &Partition| [true, false].map(|is_follower| partition.progress(is_follower).bytes);
+    let bytes = |partition: &Partition| {
+        [true, false].map(|is_follower| partition.progress(is_follower).bytes)
+    };
     let (_manager, alone) = leader_with_min_isr("1", &[OWN]);
     append(&alone, Duration::ZERO);
     assert_eq!(bytes(&alone), [size, size]);
@@ -453,14 +487,18 @@ fn progress_counts_the_bytes_that_each_reader_can_fetch() {
     append(&replicated, Duration::ZERO);
     assert_eq!(bytes(&replicated), [size, 0]);
     replicated.update_follower_fetch_state(fetch_from(3), 0, Duration::ZERO).unwrap();
-    assert!(bytes(&replicated).iter().all(|bytes| *bytes > i32::MAX as u64), "enough for any fetch");
+    assert!(
+        bytes(&replicated).iter().all(|bytes| *bytes > i32::MAX as u64),
+        "enough for any fetch"
+    );
 }
 
 #[test]
 fn replication_25_idle_follower_is_in_sync_only_in_its_session() {
     for has_left in [false, true] {
         let (_manager, partition) = leader_with_min_isr("1", &[OWN, OTHER]);
-        let (session, later) = (Arc::new(SessionClock::default()), DEFAULT_REPLICA_LAG_TIME_MAX * 9);
+        let (session, later) =
+            (Arc::new(SessionClock::default()), DEFAULT_REPLICA_LAG_TIME_MAX * 9);
         partition.update_follower_fetch_state(fetch_from(0), 0, Duration::ZERO).unwrap();
         partition.set_follower_idle(OTHER, &session);
         if has_left {

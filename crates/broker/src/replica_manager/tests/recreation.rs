@@ -15,7 +15,8 @@ use crate::configs::SharedConfigs;
 use crate::replica_manager::replica::{FollowedPartition, FollowerAppend, FollowerLogs};
 use crate::replica_manager::replication::LocalLogs;
 use crate::replica_manager::{
-    LeaderAndIsrTopic, LeaderAppend, ReplicaManager, StopReplica, StopReplicaPartition, StopReplicaTopic,
+    LeaderAndIsrTopic, LeaderAppend, ReplicaManager, StopReplica, StopReplicaPartition,
+    StopReplicaTopic,
 };
 use crate::tasks::Clock;
 
@@ -28,12 +29,19 @@ pub(super) fn manager(fs: &SharedFileSystem) -> ReplicaManager {
     let meta_properties =
         MetaProperties { cluster_id: "c".to_owned(), node_id: OWN, directory_id: Uuid([9; 16]) };
     let options = LogManagerOptions::new(meta_properties);
-    let logs = LogManager::open(fs.clone(), Path::new("logs"), options, |_| LogConfig::default(), 0).unwrap();
+    let logs =
+        LogManager::open(fs.clone(), Path::new("logs"), options, |_| LogConfig::default(), 0)
+            .unwrap();
     ReplicaManager::new(OWN, logs, LogConfig::default(), SharedConfigs::default(), Clock::default())
 }
 
 /// LeaderAndIsr for partition 0 of topic `t`.
-pub(super) fn role(id: Uuid, leader: i32, leader_epoch: i32, replicas: &[i32]) -> LeaderAndIsrTopic {
+pub(super) fn role(
+    id: Uuid,
+    leader: i32,
+    leader_epoch: i32,
+    replicas: &[i32],
+) -> LeaderAndIsrTopic {
     let state = PartitionRegistration {
         leader,
         leader_epoch,
@@ -70,8 +78,11 @@ pub(super) fn leader_append(records: Bytes, now: Duration) -> LeaderAppend {
 #[test]
 fn field_10_follower_rejects_fetched_records_of_a_deleted_topic() {
     let manager = manager(&MemoryFileSystem::shared());
-    let followed =
-        |topic_id| FollowedPartition { name: TopicPartition::new("t", 0), topic_id, leader_epoch: 0 };
+    let followed = |topic_id| FollowedPartition {
+        name: TopicPartition::new("t", 0),
+        topic_id,
+        leader_epoch: 0,
+    };
     let append = || FollowerAppend { records: records(), high_watermark: 0, log_start_offset: 0 };
     manager.become_leader_or_follower(&[role(OLD, OTHER, 0, &[OTHER, OWN])]);
     delete(&manager);
@@ -80,7 +91,10 @@ fn field_10_follower_rejects_fetched_records_of_a_deleted_topic() {
     let mut logs = LocalLogs(&manager);
     assert_eq!(logs.append(&followed(OLD), append()), Err(ErrorCode::UNKNOWN_TOPIC_ID));
     assert_eq!(logs.truncate_to(&followed(OLD), 0), Err(ErrorCode::UNKNOWN_TOPIC_ID));
-    assert_eq!(logs.truncate_fully_and_start_at(&followed(OLD), 7), Err(ErrorCode::UNKNOWN_TOPIC_ID));
+    assert_eq!(
+        logs.truncate_fully_and_start_at(&followed(OLD), 7),
+        Err(ErrorCode::UNKNOWN_TOPIC_ID)
+    );
     assert_eq!(logs.log_end(&followed(NEW)).unwrap().end_offset, 0);
     assert_eq!(logs.append(&followed(NEW), append()), Ok(()));
     assert_eq!(logs.log_end(&followed(NEW)).unwrap().end_offset, 3);
@@ -119,7 +133,8 @@ fn field_10_empty_update_of_a_deleted_topic_keeps_the_new_one() {
     assert!(manager.partition_of("t", NEW, 0).is_ok());
 }
 
-/// The topic was deleted after a restarted broker registered, and before the controller sent it any roles.
+/// The topic was deleted after a restarted broker registered, and before the controller sent it any
+/// roles.
 #[test]
 fn field_10_log_of_a_deleted_topic_is_removed_before_any_role() {
     let fs = MemoryFileSystem::shared();

@@ -102,9 +102,11 @@ impl Trio {
             let context = self.brokers[id].context().clone();
             context.metadata_cache.update(&update).unwrap();
             let roles = roles.clone();
-            tokio::task::spawn_blocking(move || context.replica_manager.become_leader_or_follower(&[roles]))
-                .await
-                .unwrap();
+            tokio::task::spawn_blocking(move || {
+                context.replica_manager.become_leader_or_follower(&[roles])
+            })
+            .await
+            .unwrap();
         }
     }
 
@@ -164,7 +166,8 @@ impl Client {
             current_leader_epoch: epoch,
             ..Default::default()
         };
-        let topic = FetchTopic { topic_id: TOPIC, partitions: vec![partition], ..Default::default() };
+        let topic =
+            FetchTopic { topic_id: TOPIC, partitions: vec![partition], ..Default::default() };
         let request = FetchRequest {
             max_wait_ms,
             min_bytes: 1,
@@ -197,7 +200,10 @@ async fn replication_24_acks_all_waits_for_all_in_sync_replicas() {
     let mut client = trio.client(1).await;
     // Broker 3 does not follow yet.
     let response = client.produce_for(batch("one"), -1, 50).await;
-    assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
+    assert_eq!(
+        response.responses[0].partition_responses[0].error_code,
+        ErrorCode::REQUEST_TIMED_OUT
+    );
     assert_eq!(client.produce(batch("two"), 1).await.error_code, ErrorCode::NONE);
     assert_eq!(trio.high_watermark(1), 0);
     trio.send_roles(1, &IDS, &[3]).await;
@@ -253,10 +259,14 @@ async fn replication_26_isr_shrink_after_the_append_is_a_timeout() {
         partition.maybe_shrink_isr(late);
         let request = AlterPartition { leader_epoch: 1, partition_epoch: 1, isr: vec![(1, -1)] };
         assert!(partition.is_pending(&request));
-        let altered = AlterPartitionResult::Altered { leader_epoch: 1, partition_epoch: 2, isr: vec![1] };
+        let altered =
+            AlterPartitionResult::Altered { leader_epoch: 1, partition_epoch: 2, isr: vec![1] };
         partition.handle_alter_partition_response(&request, altered, late);
     });
-    assert_eq!(produced.responses[0].partition_responses[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
+    assert_eq!(
+        produced.responses[0].partition_responses[0].error_code,
+        ErrorCode::REQUEST_TIMED_OUT
+    );
     assert_eq!(client.produce(batch("two"), -1).await.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
 }
 
@@ -278,7 +288,8 @@ async fn replication_27_only_followers_read_past_the_high_watermark() {
 
     let asked = ListOffsetsPartition { timestamp: -1, ..Default::default() };
     let topic = ListOffsetsTopic { name: "t".to_owned(), partitions: vec![asked] };
-    let mut request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
+    let mut request =
+        ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
     trio.elect(1, &IDS, &[1]).await;
     assert_eq!(client.produce(batch("two"), 1).await.error_code, ErrorCode::NONE);
     let found = client.0.call(8, &request).await.unwrap().topics[0].partitions[0].offset;
@@ -370,22 +381,36 @@ async fn replication_28_diverging_records_are_truncated_over_the_wire() {
 async fn replication_29_producer_state_survives_failover() {
     let mut trio = Trio::start().await;
     trio.elect(1, &IDS, &IDS).await;
-    let of = |base_sequence| Seal { producer_id: 5, producer_epoch: 1, base_sequence, ..Default::default() };
+    let of = |base_sequence| Seal {
+        producer_id: 5,
+        producer_epoch: 1,
+        base_sequence,
+        ..Default::default()
+    };
     let mut client = trio.client(1).await;
     for sequence in 0..6 {
         let produced = client.produce(sealed("record", of(sequence)), -1).await;
-        assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, i64::from(sequence)));
+        assert_eq!(
+            (produced.error_code, produced.base_offset),
+            (ErrorCode::NONE, i64::from(sequence))
+        );
     }
     trio.elect(3, &IDS, &IDS).await;
     let mut client = trio.client(3).await;
     for sequence in 1..6 {
         let repeated = client.produce(sealed("record", of(sequence)), -1).await;
-        assert_eq!((repeated.error_code, repeated.base_offset), (ErrorCode::NONE, i64::from(sequence)));
+        assert_eq!(
+            (repeated.error_code, repeated.base_offset),
+            (ErrorCode::NONE, i64::from(sequence))
+        );
     }
     let gap = client.produce(sealed("record", of(8)), -1).await;
     assert_eq!(gap.error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
     let old = Seal { producer_epoch: 0, ..of(6) };
-    assert_eq!(client.produce(sealed("record", old), -1).await.error_code, ErrorCode::INVALID_PRODUCER_EPOCH);
+    assert_eq!(
+        client.produce(sealed("record", old), -1).await.error_code,
+        ErrorCode::INVALID_PRODUCER_EPOCH
+    );
     let next = client.produce(sealed("record", of(6)), -1).await;
     assert_eq!((next.error_code, next.base_offset), (ErrorCode::NONE, 6));
 }

@@ -29,15 +29,23 @@ pub(crate) fn leader_on(disk: &FaultyFileSystem, settings: &[(&str, &str)]) -> R
 }
 
 pub(crate) fn append(partition: &Partition, records: Bytes, origin: AppendOrigin) {
-    partition.append_and_wait(&LeaderAppend { origin, ..leader_append(records, Duration::ZERO) }).unwrap();
+    partition
+        .append_and_wait(&LeaderAppend { origin, ..leader_append(records, Duration::ZERO) })
+        .unwrap();
 }
 
 /// Appends a record of producer 5, and the marker that aborts it.
 pub(crate) fn append_aborted(partition: &Partition) {
-    let seal =
-        Seal { producer_id: 5, producer_epoch: 0, base_sequence: 0, transactional: true, ..Seal::default() };
+    let seal = Seal {
+        producer_id: 5,
+        producer_epoch: 0,
+        base_sequence: 0,
+        transactional: true,
+        ..Seal::default()
+    };
     append(partition, record(b"aborted", seal), AppendOrigin::Client);
-    let marker = EndTransactionMarker { commit: false, coordinator_epoch: 0 }.to_batch(0, 5, 0, Vec::new());
+    let marker =
+        EndTransactionMarker { commit: false, coordinator_epoch: 0 }.to_batch(0, 5, 0, Vec::new());
     append(partition, marker.into(), AppendOrigin::Coordinator);
 }
 
@@ -45,7 +53,8 @@ pub(crate) fn append_aborted(partition: &Partition) {
 pub(crate) fn during_next_read(disk: &FaultyFileSystem, change: impl FnOnce() + Send + 'static) {
     let change = Mutex::new(Some(change));
     disk.on_operation(move |operation, path| {
-        if operation == FsOperation::Read && path.extension().is_some_and(|suffix| suffix == "log") {
+        if operation == FsOperation::Read && path.extension().is_some_and(|suffix| suffix == "log")
+        {
             let change = change.lock().take();
             change.into_iter().for_each(|change| change());
         }
@@ -65,7 +74,8 @@ pub(crate) fn expire_all(partition: Arc<Partition>) {
 /// Fetches an aborted record with `read_committed`, and runs `change` during the read.
 async fn fetch_during(change: fn(&ReplicaManager, Arc<Partition>)) -> PartitionData {
     let disk = FaultyFileSystem::new(MemoryFileSystem::shared());
-    let config = BrokerConfig { file_system: Arc::new(disk.clone()), ..BrokerConfig::new("broker") };
+    let config =
+        BrokerConfig { file_system: Arc::new(disk.clone()), ..BrokerConfig::new("broker") };
     let broker = Broker::start(config).await.unwrap();
     let manager = Arc::clone(&broker.context().replica_manager);
     manager.become_leader_or_follower(&[role(OLD, OWN, 0, &[OWN])]);
@@ -74,7 +84,8 @@ async fn fetch_during(change: fn(&ReplicaManager, Arc<Partition>)) -> PartitionD
     during_next_read(&disk, move || change(&manager, partition));
     let partitions = vec![FetchPartition { partition_max_bytes: 1_000, ..Default::default() }];
     let topics = vec![FetchTopic { topic: "t".to_owned(), partitions, ..Default::default() }];
-    let request = FetchRequest { isolation_level: 1, max_bytes: 1_000, topics, ..Default::default() };
+    let request =
+        FetchRequest { isolation_level: 1, max_bytes: 1_000, topics, ..Default::default() };
     let mut response = connect(broker.address()).await.unwrap().call(12, &request).await.unwrap();
     response.responses.remove(0).partitions.remove(0)
 }

@@ -7,12 +7,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use milena_broker::config::ListenerConfig;
 use milena_broker::{Broker, BrokerConfig};
-use milena_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use milena_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
 use milena_protocol::messages::{
-    ApiVersionsRequest, ApiVersionsResponse, CreatableTopic, CreatePartitionsRequest, CreatePartitionsTopic,
-    CreateTopicsRequest, DeleteTopicState, DeleteTopicsRequest, DescribeClusterRequest,
-    DescribeConfigsRequest, DescribeConfigsResource, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
-    InitProducerIdRequest, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest,
+    ApiVersionsRequest, ApiVersionsResponse, CreatableTopic, CreatePartitionsRequest,
+    CreatePartitionsTopic, CreateTopicsRequest, DeleteTopicState, DeleteTopicsRequest,
+    DescribeClusterRequest, DescribeConfigsRequest, DescribeConfigsResource,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest,
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest,
     MetadataRequestTopic,
 };
 use milena_protocol::{ApiKey, Decoder, ErrorCode, Message, Uuid};
@@ -37,7 +40,8 @@ async fn api_versions_lists_the_supported_versions() {
             let key = response.api_keys.iter().find(|key| key.api_key == api as i16)?;
             Some((key.min_version, key.max_version))
         };
-        // KAFKA-18659: librdkafka needs the old versions of Produce in the list, although no broker supports them any more.
+        // KAFKA-18659: librdkafka needs the old versions of Produce in the list, although no broker
+        // supports them any more.
         assert_eq!(range(ApiKey::Produce), Some((0, 13)));
         assert_eq!(range(ApiKey::Fetch), Some((4, 18)));
         assert_eq!(range(ApiKey::Metadata), Some((0, 13)));
@@ -91,7 +95,8 @@ async fn api_versions_answers_an_unknown_version_in_version_0() {
     assert_eq!(decoder.i32("correlation id").unwrap(), 7);
     let response = ApiVersionsResponse::decode(&mut decoder, 0).unwrap();
     assert_eq!(response.error_code, ErrorCode::UNSUPPORTED_VERSION);
-    let keys: Vec<_> = response.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
+    let keys: Vec<_> =
+        response.api_keys.iter().map(|k| (k.api_key, k.min_version, k.max_version)).collect();
     assert_eq!(keys, [(18, 0, 5)]);
     // The connection still works.
     assert_eq!(client.call(0, &ApiVersionsRequest::default()).await.error_code, ErrorCode::NONE);
@@ -115,10 +120,17 @@ async fn metadata_request_creates_topics() {
 
     // A name that collides with an existing topic, and a client that does not allow topic creation.
     client.metadata(&["a.b"]).await;
-    assert_eq!(client.metadata(&["a_b"]).await.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
-    let topic = MetadataRequestTopic { name: Some("not-this-one".to_owned()), ..Default::default() };
-    let request =
-        MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
+    assert_eq!(
+        client.metadata(&["a_b"]).await.topics[0].error_code,
+        ErrorCode::INVALID_TOPIC_EXCEPTION
+    );
+    let topic =
+        MetadataRequestTopic { name: Some("not-this-one".to_owned()), ..Default::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: false,
+        ..Default::default()
+    };
     let response = client.call(12, &request).await;
     assert_eq!(response.topics[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     let all = client.call(12, &MetadataRequest { topics: None, ..Default::default() }).await;
@@ -174,14 +186,20 @@ async fn topics_can_be_created_extended_and_deleted() {
             ..Default::default()
         };
         let response = client.call(version, &request).await;
-        let codes: Vec<_> = response.topics.iter().map(|t| (t.name.as_str(), t.error_code)).collect();
-        assert_eq!(codes, [(name.as_str(), ErrorCode::NONE), ("twice", ErrorCode::INVALID_REQUEST)]);
+        let codes: Vec<_> =
+            response.topics.iter().map(|t| (t.name.as_str(), t.error_code)).collect();
+        assert_eq!(
+            codes,
+            [(name.as_str(), ErrorCode::NONE), ("twice", ErrorCode::INVALID_REQUEST)]
+        );
         if version >= 5 {
             let created = &response.topics[0];
             assert_eq!((created.num_partitions, created.replication_factor), (2, 1));
             let configs = created.configs.as_ref().unwrap();
             assert!(
-                configs.iter().any(|c| c.name == "retention.ms" && c.value.as_deref() == Some("604800000"))
+                configs
+                    .iter()
+                    .any(|c| c.name == "retention.ms" && c.value.as_deref() == Some("604800000"))
             );
         }
         assert_eq!(response.topics[0].topic_id.is_zero(), version < 7);
@@ -203,7 +221,11 @@ async fn topics_can_be_created_extended_and_deleted() {
     assert_eq!(again.topics[0].error_code, ErrorCode::TOPIC_ALREADY_EXISTS);
 
     client.produce("t2", 1, batch(&["kept"])).await;
-    let grow = |name: &str, count| CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
+    let grow = |name: &str, count| CreatePartitionsTopic {
+        name: name.to_owned(),
+        count,
+        assignments: None,
+    };
     let request = CreatePartitionsRequest {
         topics: vec![grow("t2", 4), grow("nope", 4)],
         timeout_ms: 60_000,
@@ -217,10 +239,14 @@ async fn topics_can_be_created_extended_and_deleted() {
     assert_eq!(client.read_all("t2", 1, 0).await, [(0, "kept".to_owned())]);
 
     let id = client.metadata(&["t3"]).await.topics[0].topic_id;
-    let by_name =
-        DeleteTopicsRequest { topic_names: vec!["t2".to_owned()], timeout_ms: 60_000, ..Default::default() };
+    let by_name = DeleteTopicsRequest {
+        topic_names: vec!["t2".to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(client.call(5, &by_name).await.responses[0].error_code, ErrorCode::NONE);
-    let state = |name: Option<&str>, topic_id| DeleteTopicState { name: name.map(str::to_owned), topic_id };
+    let state =
+        |name: Option<&str>, topic_id| DeleteTopicState { name: name.map(str::to_owned), topic_id };
     let mixed = DeleteTopicsRequest {
         topics: vec![
             state(None, id),
@@ -232,7 +258,8 @@ async fn topics_can_be_created_extended_and_deleted() {
         ..Default::default()
     };
     let response = client.call(6, &mixed).await;
-    let mut codes: Vec<_> = response.responses.iter().map(|r| (r.name.as_deref(), r.error_code)).collect();
+    let mut codes: Vec<_> =
+        response.responses.iter().map(|r| (r.name.as_deref(), r.error_code)).collect();
     codes.sort();
     let expected = [
         (None, ErrorCode::INVALID_REQUEST),
@@ -243,7 +270,10 @@ async fn topics_can_be_created_extended_and_deleted() {
     assert_eq!(codes, expected);
     let left = std::fs::read_dir(dir.path().join("logs")).unwrap();
     let left: Vec<_> = left.filter_map(|e| e.unwrap().file_name().into_string().ok()).collect();
-    assert!(!left.iter().any(|name| name.starts_with("t2-") || name.starts_with("t3-")), "{left:?}");
+    assert!(
+        !left.iter().any(|name| name.starts_with("t2-") || name.starts_with("t3-")),
+        "{left:?}"
+    );
 
     // A new topic with the same name is empty.
     client.create_topic("t2", 2, &[]).await;
@@ -259,7 +289,8 @@ async fn topic_named_twice_is_not_deleted() {
         client.create_topic(name, 1, &[]).await;
     }
     let topics = client.metadata(&["by-both", "by-id"]).await.topics;
-    let by_name = |name: &str| DeleteTopicState { name: Some(name.to_owned()), topic_id: Uuid::ZERO };
+    let by_name =
+        |name: &str| DeleteTopicState { name: Some(name.to_owned()), topic_id: Uuid::ZERO };
     let by_id = |topic_id| DeleteTopicState { name: None, topic_id };
     let (both, id) = (topics[0].topic_id, topics[1].topic_id);
     let request = DeleteTopicsRequest {
@@ -277,7 +308,8 @@ async fn topic_named_twice_is_not_deleted() {
         ..Default::default()
     };
     let response = client.call(6, &request).await;
-    let mut codes: Vec<_> = response.responses.iter().map(|r| (r.name.as_deref(), r.error_code)).collect();
+    let mut codes: Vec<_> =
+        response.responses.iter().map(|r| (r.name.as_deref(), r.error_code)).collect();
     codes.sort();
     let expected = [
         (None, ErrorCode::INVALID_REQUEST),
@@ -286,7 +318,8 @@ async fn topic_named_twice_is_not_deleted() {
         (Some("twice"), ErrorCode::INVALID_REQUEST),
     ];
     assert_eq!(codes, expected);
-    let left = client.call(12, &MetadataRequest { topics: None, ..Default::default() }).await.topics;
+    let left =
+        client.call(12, &MetadataRequest { topics: None, ..Default::default() }).await.topics;
     let left: Vec<_> = left.iter().filter_map(|topic| topic.name.as_deref()).collect();
     assert_eq!(left, ["by-both", "by-id", "twice"]);
 }
@@ -296,11 +329,18 @@ async fn read_only_setting_cannot_be_changed() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
     let mut client = Client::to(&broker).await;
-    let setting =
-        AlterableConfig { name: "log.dirs".to_owned(), value: Some("/tmp".to_owned()), ..Default::default() };
-    let resource =
-        AlterConfigsResource { resource_type: 4, resource_name: "1".to_owned(), configs: vec![setting] };
-    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let setting = AlterableConfig {
+        name: "log.dirs".to_owned(),
+        value: Some("/tmp".to_owned()),
+        ..Default::default()
+    };
+    let resource = AlterConfigsResource {
+        resource_type: 4,
+        resource_name: "1".to_owned(),
+        configs: vec![setting],
+    };
+    let request =
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
     let response = client.call(1, &request).await.responses.remove(0);
     assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
     assert!(response.error_message.is_some_and(|message| message.contains("log.dirs")));
@@ -315,7 +355,11 @@ async fn admin_27_resource_named_twice_is_not_altered() {
     let set = |value: &str| {
         let (name, value) = ("retention.ms".to_owned(), Some(value.to_owned()));
         let setting = AlterableConfig { name, value, ..Default::default() };
-        AlterConfigsResource { resource_type: 2, resource_name: "t".to_owned(), configs: vec![setting] }
+        AlterConfigsResource {
+            resource_type: 2,
+            resource_name: "t".to_owned(),
+            configs: vec![setting],
+        }
     };
     let resources = vec![set("1000"), set("2000")];
     let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
@@ -344,7 +388,10 @@ async fn offsets_of_an_empty_partition_have_its_leader_epoch() {
             let partition = ListOffsetsPartition { timestamp, ..Default::default() };
             let request = ListOffsetsRequest {
                 replica_id: -1,
-                topics: vec![ListOffsetsTopic { name: "t".to_owned(), partitions: vec![partition] }],
+                topics: vec![ListOffsetsTopic {
+                    name: "t".to_owned(),
+                    partitions: vec![partition],
+                }],
                 ..Default::default()
             };
             let response = client.call(8, &request).await.topics[0].partitions[0].clone();
@@ -363,11 +410,18 @@ async fn waiting_fetch_gets_an_error_when_the_topic_is_deleted() {
     client.create_topic("t", 1, &[]).await;
     let request = crate::support::fetch_request("t", 0, 0, 3_600_000);
     waiting.send(12, &request).await;
-    let delete =
-        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 60_000, ..Default::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["t".to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     client.call(5, &delete).await;
-    let (_, response) = waiting.receive::<milena_protocol::messages::FetchResponse>(ApiKey::Fetch, 12).await;
-    assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    let (_, response) =
+        waiting.receive::<milena_protocol::messages::FetchResponse>(ApiKey::Fetch, 12).await;
+    assert_eq!(
+        response.responses[0].partitions[0].error_code,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+    );
 }
 
 #[tokio::test]
@@ -410,11 +464,15 @@ async fn configs_are_described_with_their_sources() {
         assert_eq!(config(2, "log.segment.bytes"), Some(("2000000".to_owned(), 4)));
         assert_eq!(config(2, "node.id"), Some(("1".to_owned(), 4)));
         let codes: Vec<_> = results[3..].iter().map(|result| result.error_code).collect();
-        let expected =
-            [ErrorCode::INVALID_REQUEST, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode::INVALID_REQUEST];
+        let expected = [
+            ErrorCode::INVALID_REQUEST,
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            ErrorCode::INVALID_REQUEST,
+        ];
         assert_eq!(codes, expected);
         if version >= 3 {
-            let retention = results[0].configs.iter().find(|config| config.name == "retention.ms").unwrap();
+            let retention =
+                results[0].configs.iter().find(|config| config.name == "retention.ms").unwrap();
             assert_eq!(retention.config_type, 5);
             assert_eq!(retention.synonyms[1].name, "log.retention.ms");
             assert!(retention.documentation.is_some());
@@ -448,7 +506,8 @@ async fn transactions_39_producer_ids_are_unique_after_restarts() {
     assert_eq!(ids.len(), count);
 
     let broker = start(dir.path()).await;
-    let request = InitProducerIdRequest { transactional_id: Some("tx".to_owned()), ..Default::default() };
+    let request =
+        InitProducerIdRequest { transactional_id: Some("tx".to_owned()), ..Default::default() };
     let response = Client::to(&broker).await.call(4, &request).await;
     assert_eq!((response.error_code, response.producer_id), (ErrorCode::NOT_COORDINATOR, -1));
 }
@@ -476,13 +535,15 @@ async fn describe_cluster_and_find_coordinator_return_the_broker() {
         }
         let response = client.call(version, &request).await;
         if version >= 4 {
-            let found: Vec<_> = response.coordinators.iter().map(|c| (c.key.as_str(), c.node_id)).collect();
+            let found: Vec<_> =
+                response.coordinators.iter().map(|c| (c.key.as_str(), c.node_id)).collect();
             assert_eq!(found, [("a", 1), ("b", 1)]);
         } else {
             assert_eq!((response.error_code, response.node_id), (ErrorCode::NONE, 1));
         }
     }
-    let transactions = FindCoordinatorRequest { key: "tx".to_owned(), key_type: 1, ..Default::default() };
+    let transactions =
+        FindCoordinatorRequest { key: "tx".to_owned(), key_type: 1, ..Default::default() };
     assert_eq!(client.call(3, &transactions).await.error_code, ErrorCode::NONE);
 }
 
@@ -496,16 +557,26 @@ async fn metadata_has_the_address_of_the_same_listener() {
         listener.advertised_port = port;
         listener
     };
-    let listeners =
-        vec![listener("INTERNAL", None, None), listener("EXTERNAL", Some("kafka.example"), Some(9_999))];
+    let listeners = vec![
+        listener("INTERNAL", None, None),
+        listener("EXTERNAL", Some("kafka.example"), Some(9_999)),
+    ];
     let mut config = BrokerConfig::new(dir.path());
     config.listeners = listeners;
     let broker = Broker::start(config).await.unwrap();
-    let internal = Client::connect(broker.listener_address("INTERNAL").unwrap()).await.metadata(&["t"]).await;
-    let external = Client::connect(broker.listener_address("EXTERNAL").unwrap()).await.metadata(&["t"]).await;
+    let internal =
+        Client::connect(broker.listener_address("INTERNAL").unwrap()).await.metadata(&["t"]).await;
+    let external =
+        Client::connect(broker.listener_address("EXTERNAL").unwrap()).await.metadata(&["t"]).await;
     let own_port = i32::from(broker.address().port());
-    assert_eq!((internal.brokers[0].host.as_str(), internal.brokers[0].port), ("127.0.0.1", own_port));
-    assert_eq!((external.brokers[0].host.as_str(), external.brokers[0].port), ("kafka.example", 9_999));
+    assert_eq!(
+        (internal.brokers[0].host.as_str(), internal.brokers[0].port),
+        ("127.0.0.1", own_port)
+    );
+    assert_eq!(
+        (external.brokers[0].host.as_str(), external.brokers[0].port),
+        ("kafka.example", 9_999)
+    );
     assert_eq!(external.topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
@@ -534,7 +605,8 @@ async fn request_with_more_than_10000_partitions_is_rejected() {
         ..Default::default()
     };
     let many = (0..50).map(|number| topic(format!("many{number}"), 10_000));
-    let one_more = [topic("half".to_owned(), 9_999), topic("one".to_owned(), 1), topic("more".to_owned(), 1)];
+    let one_more =
+        [topic("half".to_owned(), 9_999), topic("one".to_owned(), 1), topic("more".to_owned(), 1)];
     for topics in [many.collect(), one_more.to_vec()] {
         let count = topics.len();
         let response = client.call(7, &CreateTopicsRequest { topics, ..Default::default() }).await;
@@ -545,18 +617,25 @@ async fn request_with_more_than_10000_partitions_is_rejected() {
     }
     client.create_topic("a", 2, &[]).await;
     client.create_topic("b", 2, &[]).await;
-    let grow = |name: &str, count| CreatePartitionsTopic { name: name.to_owned(), count, assignments: None };
+    let grow = |name: &str, count| CreatePartitionsTopic {
+        name: name.to_owned(),
+        count,
+        assignments: None,
+    };
     let topics = vec![grow("a", 5_002), grow("b", 5_003)];
-    let response =
-        client.call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() }).await;
+    let response = client
+        .call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() })
+        .await;
     let codes: Vec<_> = response.results.iter().map(|topic| topic.error_code).collect();
     assert_eq!(codes, [ErrorCode::POLICY_VIOLATION; 2]);
     // Topics that get no new partitions do not count.
     let topics = vec![grow("a", 3), grow("b", 1), grow("nope", 10_000)];
-    let response =
-        client.call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() }).await;
+    let response = client
+        .call(3, &CreatePartitionsRequest { topics, timeout_ms: 60_000, ..Default::default() })
+        .await;
     let codes: Vec<_> = response.results.iter().map(|topic| topic.error_code).collect();
-    let expected = [ErrorCode::NONE, ErrorCode::INVALID_PARTITIONS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
+    let expected =
+        [ErrorCode::NONE, ErrorCode::INVALID_PARTITIONS, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
     assert_eq!(codes, expected);
     let all = client.call(12, &MetadataRequest { topics: None, ..Default::default() }).await;
     let partitions = all.topics.iter().map(|topic| (topic.name.as_deref(), topic.partitions.len()));
@@ -580,8 +659,11 @@ async fn many_partitions_are_created_and_deleted_with_few_syncs() {
     });
     client.create_topic("t", 100, &[]).await;
     assert!(syncs.swap(0, Ordering::Relaxed) < 20);
-    let delete =
-        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 60_000, ..Default::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["t".to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(client.call(5, &delete).await.responses[0].error_code, ErrorCode::NONE);
     assert!(syncs.swap(0, Ordering::Relaxed) < 20);
 }

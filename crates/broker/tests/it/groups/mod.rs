@@ -13,10 +13,11 @@ use milena_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use milena_protocol::messages::{
-    ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
-    DeleteTopicsRequest, DescribeGroupsRequest, HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol,
-    JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest, MemberIdentity,
-    OffsetCommitRequest, OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+    ApiVersionsRequest, ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest,
+    DeleteGroupsRequest, DeleteTopicsRequest, DescribeGroupsRequest, HeartbeatRequest,
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
+    LeaveGroupResponse, ListGroupsRequest, MemberIdentity, OffsetCommitRequest,
+    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetFetchRequest, SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode, Request, Uuid, encode_request};
@@ -30,7 +31,10 @@ fn join(member_id: &str) -> JoinGroupRequest {
         rebalance_timeout_ms: 60_000,
         member_id: member_id.to_owned(),
         protocol_type: "consumer".to_owned(),
-        protocols: vec![JoinGroupRequestProtocol { name: "range".to_owned(), metadata: "m".into() }],
+        protocols: vec![JoinGroupRequestProtocol {
+            name: "range".to_owned(),
+            metadata: "m".into(),
+        }],
         ..Default::default()
     }
 }
@@ -52,8 +56,10 @@ async fn become_stable(client: &mut Client) -> JoinGroupResponse {
 
 /// The assignment that the only member of a group gives itself.
 fn sync_all(member: &JoinGroupResponse) -> SyncGroupRequest {
-    let assignment =
-        SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment: "all".into() };
+    let assignment = SyncGroupRequestAssignment {
+        member_id: member.member_id.clone(),
+        assignment: "all".into(),
+    };
     SyncGroupRequest {
         group_id: "g".to_owned(),
         generation_id: member.generation_id,
@@ -71,12 +77,13 @@ fn no_member() -> JoinGroupResponse {
 }
 
 fn commit(member: &JoinGroupResponse, partitions: &[(i32, i64)]) -> OffsetCommitRequest {
-    let partition = |(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
-        partition_index: *partition_index,
-        committed_offset: *committed_offset,
-        committed_metadata: Some("note".to_owned()),
-        ..Default::default()
-    };
+    let partition =
+        |(partition_index, committed_offset): &(i32, i64)| OffsetCommitRequestPartition {
+            partition_index: *partition_index,
+            committed_offset: *committed_offset,
+            committed_metadata: Some("note".to_owned()),
+            ..Default::default()
+        };
     OffsetCommitRequest {
         group_id: "g".to_owned(),
         generation_id_or_member_epoch: member.generation_id,
@@ -91,9 +98,13 @@ fn commit(member: &JoinGroupResponse, partitions: &[(i32, i64)]) -> OffsetCommit
 }
 
 async fn committed(client: &mut Client, partition: i32) -> (i64, String) {
-    let topic = OffsetFetchRequestTopic { name: "t".to_owned(), partition_indexes: vec![partition] };
-    let request =
-        OffsetFetchRequest { group_id: "g".to_owned(), topics: Some(vec![topic]), ..Default::default() };
+    let topic =
+        OffsetFetchRequestTopic { name: "t".to_owned(), partition_indexes: vec![partition] };
+    let request = OffsetFetchRequest {
+        group_id: "g".to_owned(),
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
     let response = client.call(7, &request).await.topics[0].partitions[0].clone();
     assert_eq!(response.error_code, ErrorCode::NONE);
     (response.committed_offset, response.metadata.unwrap())
@@ -144,8 +155,9 @@ async fn group_rebalances_and_keeps_its_offsets() {
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(committed(&mut two, 0).await, (7, "note".to_owned()));
 
-    let described =
-        one.call(5, &DescribeGroupsRequest { groups: vec!["g".to_owned()], ..Default::default() }).await;
+    let described = one
+        .call(5, &DescribeGroupsRequest { groups: vec!["g".to_owned()], ..Default::default() })
+        .await;
     let group = &described.groups[0];
     assert_eq!((group.group_state.as_str(), group.members.len()), ("Stable", 2));
     assert_eq!(group.members[0].client_id, "test");
@@ -153,7 +165,10 @@ async fn group_rebalances_and_keeps_its_offsets() {
     assert_eq!(one.call(2, &delete).await.results[0].error_code, ErrorCode::NON_EMPTY_GROUP);
 
     for member in [&leader, &follower] {
-        assert_eq!(one.call(5, &leave(&member.member_id)).await.members[0].error_code, ErrorCode::NONE);
+        assert_eq!(
+            one.call(5, &leave(&member.member_id)).await.members[0].error_code,
+            ErrorCode::NONE
+        );
     }
 
     // The offsets remain after the members have left and the broker has restarted.
@@ -199,9 +214,11 @@ async fn coordinator_47_consumer_with_a_pattern_survives_a_restart() {
     let mut client = Client::to(&broker).await;
     request.member_epoch = response.member_epoch;
     assert_eq!(client.call(1, &request).await, response);
-    let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".to_owned()], ..Default::default() };
+    let describe =
+        ConsumerGroupDescribeRequest { group_ids: vec!["g".to_owned()], ..Default::default() };
     assert_eq!(client.call(1, &describe).await.groups[0].group_state, "Stable");
-    let list = ListGroupsRequest { types_filter: vec!["Consumer".to_owned()], ..Default::default() };
+    let list =
+        ListGroupsRequest { types_filter: vec!["Consumer".to_owned()], ..Default::default() };
     assert_eq!(client.call(5, &list).await.groups[0].group_type, "consumer");
     let member = JoinGroupResponse {
         member_id: request.member_id,
@@ -210,7 +227,8 @@ async fn coordinator_47_consumer_with_a_pattern_survives_a_restart() {
     };
     for (version, error) in [(8, ErrorCode::UNSUPPORTED_VERSION), (9, ErrorCode::NONE)] {
         assert_eq!(
-            client.call(version, &commit(&member, &[(0, 7)])).await.topics[0].partitions[0].error_code,
+            client.call(version, &commit(&member, &[(0, 7)])).await.topics[0].partitions[0]
+                .error_code,
             error
         );
     }
@@ -221,9 +239,11 @@ async fn group_version_is_a_finalized_feature() {
     let dir = tempfile::tempdir().unwrap();
     let broker = start(dir.path()).await;
     let (client_software_name, client_software_version) = ("test".to_owned(), "1".to_owned());
-    let request = ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
+    let request =
+        ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
     let response = Client::to(&broker).await.call(4, &request).await;
-    let feature = response.finalized_features.iter().find(|feature| feature.name == "group.version");
+    let feature =
+        response.finalized_features.iter().find(|feature| feature.name == "group.version");
     assert!(feature.unwrap().max_version_level == 1 && response.finalized_features_epoch >= 0);
 }
 
@@ -239,11 +259,15 @@ fn copy_folder(from: &Path, to: &Path) {
     }
 }
 
-/// A broker from before the coordinator runtime wrote the directory: kcat produced ten records, and read seven in the group `g`.
+/// A broker from before the coordinator runtime wrote the directory: kcat produced ten records, and
+/// read seven in the group `g`.
 #[tokio::test]
 async fn coordinator_40_old_data_directory_keeps_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
-    copy_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-group-records"), dir.path());
+    copy_folder(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-group-records"),
+        dir.path(),
+    );
     for offset in [7, 8] {
         let broker = start(dir.path()).await;
         let mut client = Client::to(&broker).await;
@@ -263,11 +287,17 @@ async fn coordinator_33_invalid_offsets_fail_alone() {
     let mut request = commit(&no_member(), &[(0, 7), (1, 7), (2, 7)]);
     request.topics[0].partitions[1].committed_metadata = Some("x".repeat(4_097));
     request.topics[0].topic_id = Uuid([1; 16]);
-    let by_name =
-        [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
+    let by_name = [
+        ErrorCode::NONE,
+        ErrorCode::OFFSET_METADATA_TOO_LARGE,
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+    ];
     for (version, expected) in [(9, by_name), (10, [ErrorCode::UNKNOWN_TOPIC_ID; 3])] {
         let partitions = client.call(version, &request).await.topics.remove(0).partitions;
-        assert_eq!(partitions.iter().map(|partition| partition.error_code).collect::<Vec<_>>(), expected);
+        assert_eq!(
+            partitions.iter().map(|partition| partition.error_code).collect::<Vec<_>>(),
+            expected
+        );
     }
     assert_eq!((committed(&mut client, 0).await.0, committed(&mut client, 1).await.0), (7, -1));
 }
@@ -278,7 +308,12 @@ fn leave(member_id: &str) -> LeaveGroupRequest {
 }
 
 /// Sends a request and the LeaveGroup of the same member in one write.
-async fn send_and_leave<R: Request>(client: &mut Client, version: i16, request: &R, member_id: &str) {
+async fn send_and_leave<R: Request>(
+    client: &mut Client,
+    version: i16,
+    request: &R,
+    member_id: &str,
+) {
     let request = encode_request(request, version, 100, Some("test")).unwrap().to_bytes();
     let leave = encode_request(&leave(member_id), 5, 101, Some("test")).unwrap().to_bytes();
     client.send_raw(&[request, leave].concat()).await;
@@ -312,8 +347,11 @@ async fn sync_is_handled_before_the_following_leave() {
 }
 
 async fn delete_topic(client: &mut Client, name: &str) {
-    let request =
-        DeleteTopicsRequest { topic_names: vec![name.to_owned()], timeout_ms: 60_000, ..Default::default() };
+    let request = DeleteTopicsRequest {
+        topic_names: vec![name.to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(client.call(5, &request).await.responses[0].error_code, ErrorCode::NONE);
 }
 
@@ -345,7 +383,8 @@ async fn coordinator_38_recreated_topic_has_no_offsets() {
     }
 }
 
-/// The group has only offsets, so the next expiry deletes it. That is still so after the log is loaded again.
+/// The group has only offsets, so the next expiry deletes it. That is still so after the log is
+/// loaded again.
 #[tokio::test]
 async fn deleted_topic_deletes_its_offsets() {
     let dir = tempfile::tempdir().unwrap();
@@ -380,7 +419,11 @@ async fn coordinator_34_offsets_are_fetched_in_every_version() {
             request.topics[0].name = String::new();
         }
         let response = client.call(version, &request).await;
-        assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE, "version {version}");
+        assert_eq!(
+            response.topics[0].partitions[0].error_code,
+            ErrorCode::NONE,
+            "version {version}"
+        );
         assert_eq!(committed(&mut client, 0).await.0, i64::from(version));
     }
     for version in 8..=10 {
@@ -465,7 +508,8 @@ async fn coordinator_45_killed_coordinator_costs_no_membership() {
     let next = next_coordinator(&mut clients, first, &member).await;
     let client = clients.get_mut(&next).unwrap();
     assert_eq!(self::committed(client, 0).await.0, 7);
-    let assignment = client.call(5, &SyncGroupRequest { assignments: Vec::new(), ..sync_all(&member) }).await;
+    let assignment =
+        client.call(5, &SyncGroupRequest { assignments: Vec::new(), ..sync_all(&member) }).await;
     assert_eq!((assignment.error_code, assignment.assignment), (ErrorCode::NONE, "all".into()));
     let committed = client.call(8, &commit(&member, &[(0, 8)])).await;
     assert_eq!(committed.topics[0].partitions[0].error_code, ErrorCode::NONE);
@@ -480,7 +524,8 @@ async fn coordinator_44_only_the_coordinator_answers() {
     let first = clients.get_mut(&1).unwrap().coordinator("g").await;
     let member = become_stable(clients.get_mut(&first).unwrap()).await;
     for (id, client) in &mut clients {
-        let code = client.call(8, &commit(&member, &[(0, 7)])).await.topics[0].partitions[0].error_code;
+        let code =
+            client.call(8, &commit(&member, &[(0, 7)])).await.topics[0].partitions[0].error_code;
         let expected = if *id == first { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
         assert_eq!(code, expected, "{id}");
         assert_eq!(client.coordinator("g").await, first);
@@ -492,7 +537,9 @@ async fn coordinator_44_only_the_coordinator_answers() {
     second.send(9, &join(&with_id.member_id)).await;
     // A broker that stops answers only the requests that it has read.
     let mut observer = self::clients(&cluster).await.remove(&first).unwrap();
-    while observer.call(4, &heartbeat(&member)).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS {}
+    while observer.call(4, &heartbeat(&member)).await.error_code != ErrorCode::REBALANCE_IN_PROGRESS
+    {
+    }
     cluster.stop(first).await.unwrap();
     let (_, response) = second.receive::<JoinGroupResponse>(ApiKey::JoinGroup, 9).await;
     assert_eq!(response.error_code, ErrorCode::NOT_COORDINATOR);
@@ -514,7 +561,8 @@ async fn coordinator_50_groups_are_listed_by_state_and_type() {
     let mut client = Client::to(&broker).await;
     client.create_topic("t", 1, &[]).await;
     become_stable(&mut client).await;
-    let alone = OffsetCommitRequest { group_id: "alone".to_owned(), ..commit(&no_member(), &[(0, 7)]) };
+    let alone =
+        OffsetCommitRequest { group_id: "alone".to_owned(), ..commit(&no_member(), &[(0, 7)]) };
     client.call(8, &alone).await;
     for (states, types, expected) in [
         (vec![], vec![], vec!["alone", "g"]),
@@ -524,7 +572,8 @@ async fn coordinator_50_groups_are_listed_by_state_and_type() {
         (vec!["none of them"], vec![], vec![]),
     ] {
         let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
-        let request = ListGroupsRequest { states_filter: owned(states), types_filter: owned(types) };
+        let request =
+            ListGroupsRequest { states_filter: owned(states), types_filter: owned(types) };
         let mut listed: Vec<String> =
             client.call(5, &request).await.groups.into_iter().map(|group| group.group_id).collect();
         listed.sort();
@@ -555,14 +604,20 @@ async fn coordinator_37_offsets_are_deleted_by_request() {
     client.coordinator("g").await;
     client.call(8, &commit(&no_member(), &[(0, 7)])).await;
     let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
-    let topic =
-        OffsetDeleteRequestTopic { name: "t".to_owned(), partitions: vec![partition(0), partition(9)] };
+    let topic = OffsetDeleteRequestTopic {
+        name: "t".to_owned(),
+        partitions: vec![partition(0), partition(9)],
+    };
     let request = OffsetDeleteRequest { group_id: "g".to_owned(), topics: vec![topic] };
     let response = client.call(0, &request).await;
     let codes: Vec<_> = response.topics[0].partitions.iter().map(|p| p.error_code).collect();
     assert_eq!(codes, [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
     assert_eq!(committed(&mut client, 0).await.0, -1);
-    assert_eq!(client.call(0, &request).await.error_code, ErrorCode::NONE, "the group outlasts its offsets");
+    assert_eq!(
+        client.call(0, &request).await.error_code,
+        ErrorCode::NONE,
+        "the group outlasts its offsets"
+    );
     client.coordinator("other").await;
     let request = OffsetDeleteRequest { group_id: "other".to_owned(), ..request };
     assert_eq!(client.call(0, &request).await.error_code, ErrorCode::GROUP_ID_NOT_FOUND);

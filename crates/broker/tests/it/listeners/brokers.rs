@@ -28,19 +28,22 @@ async fn start(
         of_second,
     ]
     .map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let builder = EmbeddedCluster::builder().brokers(2).session_timeout(crate::support::SOON).configure(
-        move |config| {
+    let builder = EmbeddedCluster::builder()
+        .brokers(2)
+        .session_timeout(crate::support::SOON)
+        .configure(move |config| {
             for (name, value) in &settings[..settings.len() - usize::from(config.node_id == 1)] {
                 config.set(name, value).unwrap();
             }
-        },
-    );
+        });
     builder.start().await
 }
 
 #[tokio::test]
 async fn security_55_brokers_replicate_over_sasl_ssl() {
-    for (mechanism, module) in [("PLAIN", "PlainLoginModule"), ("SCRAM-SHA-512", "ScramLoginModule")] {
+    for (mechanism, module) in
+        [("PLAIN", "PlainLoginModule"), ("SCRAM-SHA-512", "ScramLoginModule")]
+    {
         let cluster = start(mechanism, module, ("ssl.enabled.protocols", "TLSv1.2")).await.unwrap();
         cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await.unwrap();
         let leader = cluster
@@ -50,7 +53,8 @@ async fn security_55_brokers_replicate_over_sasl_ssl() {
             .unwrap()
             .parse()
             .unwrap();
-        let response = Client::connect(leader).await.produce("t", 0, batch(&[&"x".repeat(900_000)])).await;
+        let response =
+            Client::connect(leader).await.produce("t", 0, batch(&[&"x".repeat(900_000)])).await;
         assert_eq!(response.error_code, ErrorCode::NONE, "{mechanism}");
     }
 }
@@ -66,7 +70,8 @@ async fn security_55_broker_with_a_wrong_login_does_not_start() {
         ),
         ("ssl.truststore.certificates", other_ca.certificate(), "certificate"),
     ] {
-        let error = start("PLAIN", "PlainLoginModule", (name, value)).await.unwrap_err().to_string();
+        let error =
+            start("PLAIN", "PlainLoginModule", (name, value)).await.unwrap_err().to_string();
         assert!(
             error.starts_with("broker 2: invalid configuration: cannot log in to broker 1")
                 && error.contains(expected),
@@ -79,7 +84,8 @@ async fn security_55_broker_with_a_wrong_login_does_not_start() {
 #[tokio::test]
 async fn security_57_clients_use_the_listener_between_brokers() {
     for name in ["INTERNAL", "BROKER"] {
-        let jaas = "PlainLoginModule required username=b password=secret user_b=secret user_ada=right;";
+        let jaas =
+            "PlainLoginModule required username=b password=secret user_b=secret user_ada=right;";
         let settings = [
             ("inter.broker.listener.name", name),
             ("listeners", &format!("{name}://127.0.0.1:0")),
@@ -96,12 +102,14 @@ async fn security_57_clients_use_the_listener_between_brokers() {
             .await
             .unwrap();
         cluster.create_topic_with("t", 1, 2, &[("min.insync.replicas", "2")]).await.unwrap();
-        let leader = cluster.status().into_iter().find(|broker| broker.leader_count == 1).unwrap().bootstrap;
+        let leader =
+            cluster.status().into_iter().find(|broker| broker.leader_count == 1).unwrap().bootstrap;
         for (user, password) in [("ada", "right"), ("b", "secret")] {
             let mut client = Client::connect(leader.parse().unwrap()).await;
             assert_eq!(client.plain(user, password).await, ErrorCode::NONE);
             assert_eq!(client.produce("t", 0, batch(&["a"])).await.error_code, ErrorCode::NONE);
-            let stop = client.call(4, &milena_protocol::messages::StopReplicaRequest::default()).await;
+            let stop =
+                client.call(4, &milena_protocol::messages::StopReplicaRequest::default()).await;
             assert_eq!(
                 stop.error_code,
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED,

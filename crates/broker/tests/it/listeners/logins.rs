@@ -78,8 +78,13 @@ async fn security_36_no_other_api_is_answered_before_the_login() {
         client.call(0, &ApiVersionsRequest::default()).await;
         client
             .send_raw(
-                &[&[0, 0, 0, 104][..], &api.api_key.to_be_bytes(), &api.min_version.to_be_bytes(), &[0; 100]]
-                    .concat(),
+                &[
+                    &[0, 0, 0, 104][..],
+                    &api.api_key.to_be_bytes(),
+                    &api.min_version.to_be_bytes(),
+                    &[0; 100],
+                ]
+                .concat(),
             )
             .await;
         client.expect_closed().await;
@@ -91,20 +96,32 @@ async fn security_36_listener_without_sasl_reports_illegal_state() {
     let broker = start(&[]).await.unwrap();
     let mut client = Client::on(&broker, "PLAINTEXT").await;
     let response = client.call(1, &handshake("PLAIN")).await;
-    assert_eq!((response.error_code, response.mechanisms.len()), (ErrorCode::ILLEGAL_SASL_STATE, 0));
-    assert_eq!(client.call(2, &token("\0ada\0right")).await.error_code, ErrorCode::ILLEGAL_SASL_STATE);
+    assert_eq!(
+        (response.error_code, response.mechanisms.len()),
+        (ErrorCode::ILLEGAL_SASL_STATE, 0)
+    );
+    assert_eq!(
+        client.call(2, &token("\0ada\0right")).await.error_code,
+        ErrorCode::ILLEGAL_SASL_STATE
+    );
 }
 
 #[tokio::test]
 async fn security_36_handshake_0_is_followed_by_bare_tokens() {
     let broker = start(&[ADA]).await.unwrap();
-    for (message, responses) in [(b"\0\0\0\x0a\0ada\0right", true), (b"\0\0\0\x0a\0ada\0wrong", false)] {
+    for (message, responses) in
+        [(b"\0\0\0\x0a\0ada\0right", true), (b"\0\0\0\x0a\0ada\0wrong", false)]
+    {
         let mut client = Client::to(&broker).await;
         client.call(0, &handshake("PLAIN")).await;
         client.send_raw(message).await;
         client.send(12, &MetadataRequest::default()).await;
         assert_eq!(client.receive_frame().await.map(|token| token.len()), responses.then_some(0));
-        assert_eq!(client.receive_frame().await.is_some(), responses, "the request behind the token");
+        assert_eq!(
+            client.receive_frame().await.is_some(),
+            responses,
+            "the request behind the token"
+        );
     }
 }
 
@@ -119,12 +136,16 @@ async fn security_67_failure_comes_after_the_delay_and_closes() {
 
 #[tokio::test]
 async fn security_67_delayed_failure_holds_up_no_other_login() {
-    let broker = start(&[ADA, ("connection.failed.authentication.delay.ms", "3600000")]).await.unwrap();
+    let broker =
+        start(&[ADA, ("connection.failed.authentication.delay.ms", "3600000")]).await.unwrap();
     let mut failing = Client::to(&broker).await;
     failing.call(1, &handshake("PLAIN")).await;
     failing.send(2, &token("\0ada\0wrong")).await;
     assert_eq!(Client::to(&broker).await.plain("ada", "right").await, ErrorCode::NONE);
-    assert_eq!(failing.stream.try_read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    assert_eq!(
+        failing.stream.try_read(&mut [0]).unwrap_err().kind(),
+        std::io::ErrorKind::WouldBlock
+    );
 }
 
 #[tokio::test]
@@ -180,10 +201,22 @@ async fn security_43_token_requests_are_refused_as_in_kafka() {
         (ada, ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED),
         (anonymous, ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED),
     ] {
-        assert_eq!(client.call(2, &CreateDelegationTokenRequest::default()).await.error_code, expected);
-        assert_eq!(client.call(2, &RenewDelegationTokenRequest::default()).await.error_code, expected);
-        assert_eq!(client.call(2, &ExpireDelegationTokenRequest::default()).await.error_code, expected);
-        assert_eq!(client.call(2, &DescribeDelegationTokenRequest::default()).await.error_code, expected);
+        assert_eq!(
+            client.call(2, &CreateDelegationTokenRequest::default()).await.error_code,
+            expected
+        );
+        assert_eq!(
+            client.call(2, &RenewDelegationTokenRequest::default()).await.error_code,
+            expected
+        );
+        assert_eq!(
+            client.call(2, &ExpireDelegationTokenRequest::default()).await.error_code,
+            expected
+        );
+        assert_eq!(
+            client.call(2, &DescribeDelegationTokenRequest::default()).await.error_code,
+            expected
+        );
     }
 }
 
@@ -199,7 +232,10 @@ async fn security_57_controller_listener_has_no_port() {
     for _ in 0..settings.len() {
         settings.rotate_left(1);
         let broker = start(&settings).await.unwrap();
-        assert_eq!((broker.listener_address("CONTROLLER"), &*broker.bootstrap()), (None, "kafka.example:9"));
+        assert_eq!(
+            (broker.listener_address("CONTROLLER"), &*broker.bootstrap()),
+            (None, "kafka.example:9")
+        );
         assert_eq!(Client::to(&broker).await.plain("ada", "right").await, ErrorCode::NONE);
     }
 }

@@ -7,7 +7,9 @@ mod users;
 use bytes::Bytes;
 use milena_broker::{Broker, BrokerConfig, BrokerError};
 use milena_protocol::ErrorCode;
-use milena_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest};
+use milena_protocol::messages::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+};
 use milena_storage::fs::MemoryFileSystem;
 
 use crate::support::Client;
@@ -47,7 +49,11 @@ impl Client {
         Self::connect(broker.listener_address(listener).unwrap()).await
     }
 
-    async fn begin_login(&mut self, mechanism: &str, message: impl AsRef<[u8]>) -> SaslAuthenticateResponse {
+    async fn begin_login(
+        &mut self,
+        mechanism: &str,
+        message: impl AsRef<[u8]>,
+    ) -> SaslAuthenticateResponse {
         assert_eq!(self.call(1, &handshake(mechanism)).await.error_code, ErrorCode::NONE);
         self.call(2, &token(message)).await
     }

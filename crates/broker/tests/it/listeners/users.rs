@@ -11,7 +11,8 @@ use super::{FAILED, config, start, token};
 use crate::support::Client;
 
 fn upsertion(name: &str, password: &str) -> ScramCredentialUpsertion {
-    let salted_password = Bytes::from_owner(Hash::Sha256.pbkdf2(password.as_bytes(), b"salt", 4096));
+    let salted_password =
+        Bytes::from_owner(Hash::Sha256.pbkdf2(password.as_bytes(), b"salt", 4096));
     ScramCredentialUpsertion {
         name: name.to_owned(),
         mechanism: 1,
@@ -41,7 +42,8 @@ async fn scram(client: &mut Client, user: &str, password: &str) -> ErrorCode {
     let scram = ScramClient::new(Hash::Sha256, user, false, "nonce".to_owned());
     let response = client.begin_login("SCRAM-SHA-256", scram.first_message()).await;
     let challenge = scram.handle_server_first(&response.auth_bytes).unwrap();
-    let keys = ScramKeys::derive(Hash::Sha256, password.as_bytes(), &challenge.salt, challenge.iterations);
+    let keys =
+        ScramKeys::derive(Hash::Sha256, password.as_bytes(), &challenge.salt, challenge.iterations);
     client.call(2, &token(challenge.final_message(&keys))).await.error_code
 }
 
@@ -77,7 +79,10 @@ async fn security_42_each_user_succeeds_or_fails_alone() {
     let users = Some(["a", "b", "c", "c"].map(|name| UserName { name: name.to_owned() }).to_vec());
     let named = client.call(0, &DescribeUserScramCredentialsRequest { users }).await.results;
     let codes: Vec<_> = named.iter().map(|result| result.error_code).collect();
-    assert_eq!(codes, [ErrorCode::RESOURCE_NOT_FOUND, ErrorCode::NONE, ErrorCode::DUPLICATE_RESOURCE]);
+    assert_eq!(
+        codes,
+        [ErrorCode::RESOURCE_NOT_FOUND, ErrorCode::NONE, ErrorCode::DUPLICATE_RESOURCE]
+    );
 }
 
 #[tokio::test]
@@ -137,9 +142,11 @@ async fn security_38_restart_keeps_users_and_decoy_salts() {
 
 #[tokio::test]
 async fn security_55_users_cannot_act_as_brokers() {
-    let mut config =
-        config(&[("listeners", "LOGIN://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,BROKERS://127.0.0.1:0")])
-            .unwrap();
+    let mut config = config(&[(
+        "listeners",
+        "LOGIN://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,BROKERS://127.0.0.1:0",
+    )])
+    .unwrap();
     config.inter_broker_listener_name = Some("BROKERS".to_owned());
     let broker = Broker::start(config).await.unwrap();
     for (listener, expected) in [("BROKERS", FAILED), ("LOGIN", ErrorCode::NONE)] {

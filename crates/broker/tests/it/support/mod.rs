@@ -12,13 +12,15 @@ use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::fetch_response::PartitionData;
 use milena_protocol::messages::produce_response::PartitionProduceResponse;
 use milena_protocol::messages::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, FetchRequest, FindCoordinatorRequest,
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic, MetadataRequest, MetadataRequestTopic,
-    MetadataResponse, PartitionProduceData, ProduceRequest, TopicProduceData,
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, FetchRequest,
+    FindCoordinatorRequest, ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, PartitionProduceData, ProduceRequest,
+    TopicProduceData,
 };
 use milena_protocol::records::{BatchBuilder, RecordBatches, Seal};
 use milena_protocol::{
-    ApiKey, Decoder, ErrorCode, FrameReader, Message, Request, decode_response_header, encode_request,
+    ApiKey, Decoder, ErrorCode, FrameReader, Message, Request, decode_response_header,
+    encode_request,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -140,25 +142,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
     }
 
     pub async fn metadata(&mut self, topics: &[&str]) -> MetadataResponse {
-        let topic =
-            |name: &&str| MetadataRequestTopic { name: Some((*name).to_owned()), ..Default::default() };
-        let request =
-            MetadataRequest { topics: Some(topics.iter().map(topic).collect()), ..Default::default() };
+        let topic = |name: &&str| MetadataRequestTopic {
+            name: Some((*name).to_owned()),
+            ..Default::default()
+        };
+        let request = MetadataRequest {
+            topics: Some(topics.iter().map(topic).collect()),
+            ..Default::default()
+        };
         self.call(12, &request).await
     }
 
-    pub async fn produce(&mut self, topic: &str, partition: i32, records: Bytes) -> PartitionProduceResponse {
-        self.call(9, &produce_request(topic, partition, records, -1)).await.responses[0].partition_responses
-            [0]
-        .clone()
+    pub async fn produce(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        records: Bytes,
+    ) -> PartitionProduceResponse {
+        self.call(9, &produce_request(topic, partition, records, -1)).await.responses[0]
+            .partition_responses[0]
+            .clone()
     }
 
     pub async fn fetch(&mut self, topic: &str, partition: i32, offset: i64) -> PartitionData {
-        self.call(12, &fetch_request(topic, partition, offset, 0)).await.responses[0].partitions[0].clone()
+        self.call(12, &fetch_request(topic, partition, offset, 0)).await.responses[0].partitions[0]
+            .clone()
     }
 
     /// Reads all records from `offset` on.
-    pub async fn read_all(&mut self, topic: &str, partition: i32, mut offset: i64) -> Vec<(i64, String)> {
+    pub async fn read_all(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        mut offset: i64,
+    ) -> Vec<(i64, String)> {
         let mut all = Vec::new();
         loop {
             let data = self.fetch(topic, partition, offset).await;
@@ -193,7 +210,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Client<S> {
         partition: i32,
         timestamp: i64,
     ) -> (ErrorCode, i64, i64) {
-        let partition = ListOffsetsPartition { partition_index: partition, timestamp, ..Default::default() };
+        let partition =
+            ListOffsetsPartition { partition_index: partition, timestamp, ..Default::default() };
         let request = ListOffsetsRequest {
             replica_id: -1,
             topics: vec![ListOffsetsTopic { name: topic.to_owned(), partitions: vec![partition] }],
@@ -239,7 +257,12 @@ pub fn fetch_request(topic: &str, partition: i32, offset: i64, max_wait_ms: i32)
 }
 
 pub fn now_ms() -> i64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap()
+        .as_millis()
+        .try_into()
+        .unwrap()
 }
 
 /// A batch of a producer without idempotence.
@@ -248,7 +271,12 @@ pub fn batch(values: &[&str]) -> Bytes {
 }
 
 /// A batch of an idempotent producer.
-pub fn idempotent(values: &[&str], producer_id: i64, producer_epoch: i16, base_sequence: i32) -> Bytes {
+pub fn idempotent(
+    values: &[&str],
+    producer_id: i64,
+    producer_epoch: i16,
+    base_sequence: i32,
+) -> Bytes {
     sealed(values, Seal { producer_id, producer_epoch, base_sequence, ..Default::default() })
 }
 

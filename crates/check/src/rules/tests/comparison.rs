@@ -1,4 +1,5 @@
-//! A pass must have been able to fail: the fields that are ignored unasked, the control run, and `--id-field`.
+//! A pass must have been able to fail: the fields that are ignored unasked, the control run, and
+//! `--id-field`.
 
 use super::*;
 use crate::rules::generated::is_generated;
@@ -19,8 +20,14 @@ enum Layout {
 }
 
 impl Layout {
-    const ALL: [Self; 6] =
-        [Self::Array, Self::Objects, Self::FieldNames, Self::LinesOfText, Self::Binary, Self::ObservedLine];
+    const ALL: [Self; 6] = [
+        Self::Array,
+        Self::Objects,
+        Self::FieldNames,
+        Self::LinesOfText,
+        Self::Binary,
+        Self::ObservedLine,
+    ];
 
     fn bundle(self, orders: &[u32], size: usize) -> RunResult {
         let mut result = result("");
@@ -58,7 +65,10 @@ fn order_id(number: u32) -> String {
 
 fn options(id_field: Option<&str>) -> CompareOptions {
     let lines = (0..ORDERS).map(|number| {
-        record(&(number + 1).to_string(), &json!({ "id": order_id(number), "n": number }).to_string())
+        record(
+            &(number + 1).to_string(),
+            &json!({ "id": order_id(number), "n": number }).to_string(),
+        )
     });
     CompareOptions {
         id_field: id_field.map(str::to_owned),
@@ -175,7 +185,9 @@ fn check_24_payload_that_differs_is_never_ignored_unasked() {
     let undecided = Reference::derive(&runs, &CompareOptions::default()).unwrap_err();
     let advice = undecided.advice[1].to_string();
     assert!(
-        undecided.verdict == Undecided && advice.contains("--ignore-field") && advice.contains("--id-field")
+        undecided.verdict == Undecided
+            && advice.contains("--ignore-field")
+            && advice.contains("--id-field")
     );
 }
 
@@ -191,7 +203,8 @@ fn check_24_field_that_is_ignored_unasked_must_stay_a_time_or_a_random_id() {
         (paid("0"), Failed),
         (result(r#"a={"order":1}"#), Failed),
     ] {
-        let verdict = judge(&finished(), &reference.compare(&actual), &Guarantee::default()).verdict;
+        let verdict =
+            judge(&finished(), &reference.compare(&actual), &Guarantee::default()).verdict;
         assert_eq!(verdict, expected, "{actual:?}");
     }
 }
@@ -199,13 +212,19 @@ fn check_24_field_that_is_ignored_unasked_must_stay_a_time_or_a_random_id() {
 #[test]
 fn check_25_form_that_misses_nothing_in_the_control_run_is_undecided_unless_the_user_chose_it() {
     let hash = |digit: u8| format!(r#"a={{"to":"a","hash":"{}"}}"#, digit.to_string().repeat(16));
-    let mode =
-        |mode| CompareOptions { modes: [("out".to_owned(), mode)].into(), ..CompareOptions::default() };
+    let mode = |mode| CompareOptions {
+        modes: [("out".to_owned(), mode)].into(),
+        ..CompareOptions::default()
+    };
     let without_hash =
         CompareOptions { ignored_fields: ["hash".to_owned()].into(), ..CompareOptions::default() };
     for (case, runs, chosen) in [
         ("the payload looks like a random id", [1, 2, 3].map(hash), without_hash),
-        ("only the keys agree", ["a=1,2", "a=2,1", "a=1"].map(str::to_owned), mode(CompareMode::Keys)),
+        (
+            "only the keys agree",
+            ["a=1,2", "a=2,1", "a=1"].map(str::to_owned),
+            mode(CompareMode::Keys),
+        ),
         (
             "the last value is a constant",
             ["a=1 a=end", "a=2 a=end", "a=3 a=end"].map(str::to_owned),
@@ -213,11 +232,16 @@ fn check_25_form_that_misses_nothing_in_the_control_run_is_undecided_unless_the_
         ),
     ] {
         // Another output that does notice the missing input must not vouch for this one.
-        let [steady, backlog] = [&runs[0], &runs[1]].map(|run| result(&format!("{run} audit/1=x audit/2=x")));
+        let [steady, backlog] =
+            [&runs[0], &runs[1]].map(|run| result(&format!("{run} audit/1=x audit/2=x")));
         let control = result(&format!("{} audit/1=x", runs[2]));
-        let reference = Reference::derive(&[&steady, &backlog], &CompareOptions::default()).unwrap();
+        let reference =
+            Reference::derive(&[&steady, &backlog], &CompareOptions::default()).unwrap();
         assert_eq!(reference.test_with(&control).unwrap_err().verdict, Undecided, "{case}");
-        assert!(!Reference::derive(&[&steady, &backlog], &chosen).unwrap().needs_control(), "{case}");
+        assert!(
+            !Reference::derive(&[&steady, &backlog], &chosen).unwrap().needs_control(),
+            "{case}"
+        );
     }
 }
 
@@ -225,9 +249,11 @@ fn check_25_form_that_misses_nothing_in_the_control_run_is_undecided_unless_the_
 fn check_26_each_output_needs_its_own_ids_and_others_keep_their_comparison() {
     let named = Guarantee { dead_letter_topics: vec!["dead".to_owned()], ..Guarantee::default() };
     let rest = "audit/k=order-nr1,order-nr2 totals/k=2";
-    let reference =
-        Reference::derive(&[&result(&format!("k=order-nr1,order-nr2 {rest}"))], &options(Some("id")))
-            .unwrap();
+    let reference = Reference::derive(
+        &[&result(&format!("k=order-nr1,order-nr2 {rest}"))],
+        &options(Some("id")),
+    )
+    .unwrap();
     for (actual, expected) in [
         (format!("k=order-nr2 k=order-nr1 {rest}"), Passed),
         (format!("k=order-nr1 {rest}"), Failed),
@@ -247,8 +273,9 @@ fn check_26_each_output_needs_its_own_ids_and_others_keep_their_comparison() {
 
 #[test]
 fn check_26_complete_ids_do_not_pass_an_output_that_lacks_something_else() {
-    let total =
-        |sum: u32| format!(r#"a={{"last":"order-nr1","sum":1}} a={{"last":"order-nr2","sum":{sum}}}"#);
+    let total = |sum: u32| {
+        format!(r#"a={{"last":"order-nr1","sum":1}} a={{"last":"order-nr2","sum":{sum}}}"#)
+    };
     let events = "invoice=order-nr1 shipment=order-nr1".to_owned();
     let bundles = "invoices=order-nr1,order-nr2 shipments=order-nr1,order-nr2".to_owned();
     for (expected, actual, verdict) in [
@@ -265,7 +292,11 @@ fn check_26_complete_ids_do_not_pass_an_output_that_lacks_something_else() {
     ] {
         let reference = Reference::derive(&[&result(&expected)], &options(Some("id"))).unwrap();
         let difference = reference.compare(&result(&actual));
-        assert_eq!(judge(&finished(), &difference, &Guarantee::default()).verdict, verdict, "{actual}");
+        assert_eq!(
+            judge(&finished(), &difference, &Guarantee::default()).verdict,
+            verdict,
+            "{actual}"
+        );
     }
 }
 
@@ -290,9 +321,11 @@ fn check_26_ids_that_prove_nothing_are_undecided() {
 
 #[test]
 fn check_26_totals_are_not_taken_for_lists_of_short_ids() {
-    let reference =
-        Reference::derive(&[&result(r#"a={"count":3,"sum":17} b={"count":4,"sum":21}"#)], &options(None))
-            .unwrap();
+    let reference = Reference::derive(
+        &[&result(r#"a={"count":3,"sum":17} b={"count":4,"sum":21}"#)],
+        &options(None),
+    )
+    .unwrap();
     let swapped = result(r#"a={"count":4,"sum":21} b={"count":3,"sum":17}"#);
     let judgement = judge(&finished(), &reference.compare(&swapped), &Guarantee::default());
     assert_eq!((judgement.verdict, judgement.advice), (Failed, Vec::new()));
@@ -310,7 +343,8 @@ fn check_27_incidental_topics_are_disturbed_only_if_there_is_no_other() {
 
 #[test]
 fn check_45_kind_of_fault_is_named_if_none_of_its_faults_was_played() {
-    let all_but = |left_out: &[Fault]| Vec::from_iter(Fault::all().filter(|fault| !left_out.contains(fault)));
+    let all_but =
+        |left_out: &[Fault]| Vec::from_iter(Fault::all().filter(|fault| !left_out.contains(fault)));
     assert!(FaultKind::not_among(&all_but(&[Fault::StalledWrites])).is_empty());
     assert_eq!(
         FaultKind::not_among(&all_but(&[Fault::StalledWrites, Fault::RefusedWrites])),

@@ -1,4 +1,5 @@
-//! One dead letter excuses the results of one input, and a pass needs each compared record or its dead letter.
+//! One dead letter excuses the results of one input, and a pass needs each compared record or its
+//! dead letter.
 
 use super::*;
 
@@ -8,14 +9,16 @@ const ORDERS: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LetterStyle {
     Copy,
-    /// The order inside an object with the number of the attempt, so that the duplicates of a letter differ.
+    /// The order inside an object with the number of the attempt, so that the duplicates of a
+    /// letter differ.
     Envelope,
     ErrorWithId,
     /// It has only the key of its order, which other orders share.
     Anonymous,
 }
 
-/// A service that writes an invoice, two shipments and a row for each order. Its input has only two keys.
+/// A service that writes an invoice, two shipments and a row for each order. Its input has only two
+/// keys.
 #[derive(Debug, Clone, Copy)]
 struct Shop {
     style: LetterStyle,
@@ -29,10 +32,14 @@ impl Shop {
     }
 
     fn input(self, order: usize) -> OutputRecord {
-        record(&format!("customer-{}", order % 2), &json!({ "id": self.id(order), "amount": 5 }).to_string())
+        record(
+            &format!("customer-{}", order % 2),
+            &json!({ "id": self.id(order), "amount": 5 }).to_string(),
+        )
     }
 
-    /// `letters` has the number of dead letters for each order. An order that has any has no results.
+    /// `letters` has the number of dead letters for each order. An order that has any has no
+    /// results.
     fn run(self, letters: &[usize]) -> RunResult {
         let mut result = result("");
         for (order, copies) in letters.iter().enumerate() {
@@ -68,7 +75,8 @@ impl Shop {
             ..CompareOptions::default()
         };
         let reference = Reference::derive(&[&self.run(&[0; ORDERS])], &options).unwrap();
-        let guarantee = Guarantee { dead_letter_topics: vec!["dead".to_owned()], ..Guarantee::default() };
+        let guarantee =
+            Guarantee { dead_letter_topics: vec!["dead".to_owned()], ..Guarantee::default() };
         judge(&finished(), &reference.compare(actual), &guarantee).verdict
     }
 }
@@ -77,7 +85,11 @@ fn shops() -> impl Strategy<Value = Shop> {
     use LetterStyle::{Anonymous, Copy, Envelope, ErrorWithId};
 
     let styles = prop::sample::select(vec![Copy, Envelope, ErrorWithId, Anonymous]);
-    (styles, 0..3).prop_map(|(style, ids)| Shop { style, has_long_ids: ids > 0, uses_id_field: ids > 1 })
+    (styles, 0..3).prop_map(|(style, ids)| Shop {
+        style,
+        has_long_ids: ids > 0,
+        uses_id_field: ids > 1,
+    })
 }
 
 fn letter_counts() -> impl Strategy<Value = Vec<usize>> {
@@ -126,12 +138,19 @@ fn check_43_records_in_another_topic_are_no_dead_letters_of_the_named_one() {
     assert_eq!(verdict(&finished(), "a=1 dead/b=x retry/c=x", &named), Undecided);
 }
 
-/// Judges a run with the dead-letter topic `dead`. Line `n` of its input has the key `n` and the value `order(n)`.
-fn judge_orders(order: impl Fn(usize) -> serde_json::Value, expected: &str, actual: &str) -> CheckVerdict {
+/// Judges a run with the dead-letter topic `dead`. Line `n` of its input has the key `n` and the
+/// value `order(n)`.
+fn judge_orders(
+    order: impl Fn(usize) -> serde_json::Value,
+    expected: &str,
+    actual: &str,
+) -> CheckVerdict {
     let input = (0..ORDERS).map(|number| record(&number.to_string(), &order(number).to_string()));
-    let options = CompareOptions { input: InputLines::new(input.collect()), ..CompareOptions::default() };
+    let options =
+        CompareOptions { input: InputLines::new(input.collect()), ..CompareOptions::default() };
     let reference = Reference::derive(&[&result(expected)], &options).unwrap();
-    let guarantee = Guarantee { dead_letter_topics: vec!["dead".to_owned()], ..Guarantee::default() };
+    let guarantee =
+        Guarantee { dead_letter_topics: vec!["dead".to_owned()], ..Guarantee::default() };
     judge(&finished(), &reference.compare(&result(actual)), &guarantee).verdict
 }
 
@@ -168,7 +187,11 @@ fn check_43_letter_stands_for_several_inputs_only_if_it_holds_them() {
             (json!({ "order": order(0), "batch": [id(0), id(1), id(2)] }), Undecided),
         ] {
             let actual = format!("dead/k={letter} {}", for_orders(3..ORDERS, invoice));
-            assert_eq!(judge_orders(order, &for_orders(0..ORDERS, invoice), &actual), expected, "{letter}");
+            assert_eq!(
+                judge_orders(order, &for_orders(0..ORDERS, invoice), &actual),
+                expected,
+                "{letter}"
+            );
         }
     }
 }
@@ -182,7 +205,8 @@ fn check_43_letter_of_the_reference_may_report_another_error() {
     let expected = for_orders(0..2, letter("invalid")) + &for_orders(2..ORDERS, invoice);
 
     for (parked, verdict) in [(0..4, Passed), (1..4, Failed), (0..3, Failed)] {
-        let actual = for_orders(parked.clone(), letter("unavailable")) + &for_orders(4..ORDERS, invoice);
+        let actual =
+            for_orders(parked.clone(), letter("unavailable")) + &for_orders(4..ORDERS, invoice);
         assert_eq!(judge_orders(long_order, &expected, &actual), verdict, "{parked:?}");
     }
 }

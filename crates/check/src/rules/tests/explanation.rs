@@ -16,11 +16,14 @@ fn options() -> CompareOptions {
         let value = json!({ "id": number, "reference": format!("order-{number:04}") });
         record(&(number + 1).to_string(), &value.to_string())
     };
-    CompareOptions { input: InputLines::new((0..ORDERS).map(line).collect()), ..CompareOptions::default() }
+    CompareOptions {
+        input: InputLines::new((0..ORDERS).map(line).collect()),
+        ..CompareOptions::default()
+    }
 }
 
-/// Each letter of `steps` takes a second: all input is **d**elivered or **c**ommitted, the program is **k**illed or e**x**its, or a
-/// **f**ault lasts for half of that second.
+/// Each letter of `steps` takes a second: all input is **d**elivered or **c**ommitted, the program
+/// is **k**illed or e**x**its, or a **f**ault lasts for half of that second.
 fn run(fault: Fault, steps: &str) -> RunFacts {
     let partition = ("orders".to_owned(), 0);
     let (mut history, mut reads, mut stops) = (RunHistory::default(), ReadHistory::default(), 1..);
@@ -34,18 +37,26 @@ fn run(fault: Fault, steps: &str) -> RunFacts {
         match step {
             'd' => reads.deliveries.push((at, 0..ORDERS as i64)),
             'c' => reads.commits.push((at, ORDERS as i64)),
-            'k' => history.faults.push(event("the program is killed", Some(ProcessEnd::Stop(stops.next())))),
+            'k' => history
+                .faults
+                .push(event("the program is killed", Some(ProcessEnd::Stop(stops.next())))),
             'x' => history.faults.push(event("the program exits", Some(ProcessEnd::Exit))),
             _ => history.faults.push(event("writes fail", None)),
         }
     }
-    let place = |line| (LineIndex(line), InputPlace { partition: partition.clone(), offset: line as i64 });
+    let place =
+        |line| (LineIndex(line), InputPlace { partition: partition.clone(), offset: line as i64 });
     history.places = (0..ORDERS).map(place).collect();
     history.reads.insert(partition, reads);
     let commits = steps.contains('c');
-    let usage =
-        Usage { has_group: commits, commits, written_topics: ["out".to_owned()].into(), ..Usage::default() };
-    let last = Sample { commits: if commits { Commits::AtEnd } else { Commits::None }, ..finished().last };
+    let usage = Usage {
+        has_group: commits,
+        commits,
+        written_topics: ["out".to_owned()].into(),
+        ..Usage::default()
+    };
+    let last =
+        Sample { commits: if commits { Commits::AtEnd } else { Commits::None }, ..finished().last };
     RunFacts { fault: Some(fault), history, usage, last, ..finished() }
 }
 
@@ -85,7 +96,9 @@ Missing records whose input the stopped process had received: 1 at stop 2.
 #[test]
 fn check_28_long_story_keeps_its_first_stop_and_blames_none() {
     let text = text(&lose_order_3(&run(CRASH, &("dk".repeat(9) + "dc"))));
-    for part in ["killed (stop 1)", "(10 events are left out)", "killed (stop 9)", "a commit of offset 10"] {
+    for part in
+        ["killed (stop 1)", "(10 events are left out)", "killed (stop 9)", "a commit of offset 10"]
+    {
         assert!(text.contains(part), "{part}: {text}");
     }
     assert!(!text.contains(" at stop "), "{text}");
@@ -93,7 +106,8 @@ fn check_28_long_story_keeps_its_first_stop_and_blames_none() {
 
 #[test]
 fn check_28_result_is_traced_to_its_own_input_or_to_none() {
-    /// The case, the text of the result for order `n`, the orders that have one, and whether it can be traced.
+    /// The case, the text of the result for order `n`, the orders that have one, and whether it can
+    /// be traced.
     type Case = (&'static str, fn(usize) -> String, &'static [usize], bool);
     let all = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
     let cases: [Case; 7] = [
@@ -102,12 +116,23 @@ fn check_28_result_is_traced_to_its_own_input_or_to_none() {
         ("the key of the input", |n| format!("{}=billed", n + 1), all, true),
         ("the id as the key", |n| format!("{n}=billed"), all, true),
         ("a column", |n| format!("k=x|{n}"), all, true),
-        ("a key that may be the id or the line", |n| format!("{n}=billed"), &[1, 2, 3, 4, 5, 6], false),
+        (
+            "a key that may be the id or the line",
+            |n| format!("{n}=billed"),
+            &[1, 2, 3, 4, 5, 6],
+            false,
+        ),
         ("a count that equals an id", |n| format!(r#"c{n}={{"count":{n}}}"#), &[3, 5], false),
     ];
     for (case, output, orders, is_traced) in cases {
         let without = |lost| {
-            result(&orders.iter().filter(|n| **n != lost).map(|n| output(*n) + " ").collect::<String>())
+            result(
+                &orders
+                    .iter()
+                    .filter(|n| **n != lost)
+                    .map(|n| output(*n) + " ")
+                    .collect::<String>(),
+            )
         };
         let judgement = judge_results(&run(CRASH, "dck"), &without(ORDERS), &without(3));
         let offset = judgement.facts.iter().find_map(|fact| match fact {
@@ -122,16 +147,29 @@ fn check_28_result_is_traced_to_its_own_input_or_to_none() {
 fn check_28_altered_results_are_paired() {
     for (expected, actual, pair) in [
         (result("a=14588 b=7"), result("a=14477 b=7"), "a: expected 14588, got 14477"),
-        (result(r#"a={"n":2,"to":"x"}"#), result(r#"a={"n":1,"to":"x"}"#), "a: expected 2, got 1 in n"),
-        (lines("c1|5|50 c2|4|40"), lines("c1|4|40 c2|3|30"), "c1: expected 5, got 4; expected 50, got 40"),
+        (
+            result(r#"a={"n":2,"to":"x"}"#),
+            result(r#"a={"n":1,"to":"x"}"#),
+            "a: expected 2, got 1 in n",
+        ),
+        (
+            lines("c1|5|50 c2|4|40"),
+            lines("c1|4|40 c2|3|30"),
+            "c1: expected 5, got 4; expected 50, got 40",
+        ),
         (lines("0|a|7 0|b|7 1|a|7"), lines("0|a|7 0|b|6 1|a|7"), "0 b: expected 7, got 6"),
     ] {
         let text = text(&judge_results(&finished(), &expected, &actual));
-        assert!(text.contains(pair) && !text.contains("Missing") && !text.contains("Unexpected"), "{text}");
+        assert!(
+            text.contains(pair) && !text.contains("Missing") && !text.contains("Unexpected"),
+            "{text}"
+        );
     }
     let unrelated = text(&judge_results(&finished(), &result("a=1 b=2"), &result("a=1 c=3")));
     assert!(
-        unrelated.contains("Missing") && unrelated.contains("Unexpected") && !unrelated.contains("Altered")
+        unrelated.contains("Missing")
+            && unrelated.contains("Unexpected")
+            && !unrelated.contains("Altered")
     );
 }
 
@@ -149,7 +187,11 @@ fn check_28_advice_on_a_loss_follows_from_its_story() {
         (Fault::RefusedWrites, "dfck", Some(Advice::IgnoresFailedWrite)),
         (Fault::RefusedWrites, "dcfx", Some(Advice::CommitsTooEarly)),
     ] {
-        assert_eq!(lose_order_3(&run(fault, steps)).advice, Vec::from_iter(expected), "{fault:?} {steps}");
+        assert_eq!(
+            lose_order_3(&run(fault, steps)).advice,
+            Vec::from_iter(expected),
+            "{fault:?} {steps}"
+        );
     }
 }
 
@@ -191,14 +233,20 @@ fn check_50_jump_without_a_commit_fails_and_shifted_offsets_do_not() {
     assert_eq!((judgement.verdict, judgement.advice), (Failed, vec![Advice::ResetsToLatest]));
 
     let events = |offset| {
-        result(&format!(r#"{offset}-a={{"id":3,"at":{offset}}} {offset}-b={{"id":3,"at":{offset}}}"#))
+        result(&format!(
+            r#"{offset}-a={{"id":3,"at":{offset}}} {offset}-b={{"id":3,"at":{offset}}}"#
+        ))
     };
     let judgement = judge_results(&expired("dc"), &events(3), &events(13));
-    assert_eq!((judgement.verdict, judgement.advice), (Undecided, vec![Advice::DependsOnExpiredRecords]));
+    assert_eq!(
+        (judgement.verdict, judgement.advice),
+        (Undecided, vec![Advice::DependsOnExpiredRecords])
+    );
 }
 
 proptest! {
-    /// The orders before `SURVIVOR` were committed, and have expired. The program stops, or goes on at `resumed_at` and commits everything.
+    /// The orders before `SURVIVOR` were committed, and have expired. The program stops, or goes on
+    /// at `resumed_at` and commits everything.
     #[test]
     fn check_50_expiry_fails_exactly_if_a_surviving_record_is_committed_without_its_result(
         resumed_at in prop_oneof![Just(None), Just(Some(3)), (4..=ORDERS).prop_map(Some)],

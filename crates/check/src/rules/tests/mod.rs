@@ -1,4 +1,5 @@
-//! The rules against models. A model service knows which orders it has lost or repeated, and the rules must find that out from its output.
+//! The rules against models. A model service knows which orders it has lost or repeated, and the
+//! rules must find that out from its output.
 
 mod comparison;
 mod dead_letters;
@@ -77,7 +78,11 @@ impl Service {
                     continue;
                 }
             };
-            result.topics.entry("out".to_owned()).or_default().push(record(&key, &value.to_string()));
+            result
+                .topics
+                .entry("out".to_owned())
+                .or_default()
+                .push(record(&key, &value.to_string()));
         }
         result
     }
@@ -115,10 +120,15 @@ fn verdict(run: &RunFacts, actual: &str, guarantee: &Guarantee) -> CheckVerdict 
 
 /// Samples each second, and returns the ending with its second.
 fn wait(patience: Patience, sample_at: impl Fn(u64) -> Sample) -> (Ending, u64) {
-    let mut completion =
-        Completion::new(Profile { commits_reach_end: true, ..Profile::default() }, TIMEOUT, patience);
+    let mut completion = Completion::new(
+        Profile { commits_reach_end: true, ..Profile::default() },
+        TIMEOUT,
+        patience,
+    );
     (1..10_000)
-        .find_map(|second| Some((completion.update(Duration::from_secs(second), sample_at(second))?, second)))
+        .find_map(|second| {
+            Some((completion.update(Duration::from_secs(second), sample_at(second))?, second))
+        })
         .unwrap()
 }
 
@@ -270,14 +280,15 @@ fn check_20_dead_letters_excuse_only_their_own_records() {
         ("a=1 b=2 c=3 dead/c=x", Passed, Passed),
         ("a=1 b=2 c=3 d=4", Failed, Failed),
     ] {
-        let verdicts =
-            [&Guarantee::default(), &named].map(|guarantee| verdict(&finished(), actual, guarantee));
+        let verdicts = [&Guarantee::default(), &named]
+            .map(|guarantee| verdict(&finished(), actual, guarantee));
         assert_eq!(verdicts, [if_unnamed, if_named], "{actual}");
     }
 }
 
 proptest! {
-    /// The program stores and commits full batches. Its input arrives in portions, and it is sampled after each of them.
+    /// The program stores and commits full batches. Its input arrives in portions, and it is
+    /// sampled after each of them.
     #[test]
     fn check_19_shutdown_hides_a_hang_but_an_incomplete_batch_is_none(batch in 1..=200_usize, portion in 1..=50_usize) {
         let mut steady = Completion::new(Profile::default(), TIMEOUT, Patience::Full);
@@ -303,13 +314,19 @@ fn check_19_hang_fails_only_if_it_is_proven() {
         before_restart: Some((ending, Sample::default())),
         ..finished()
     };
-    let behind = RunFacts { last: Sample { commits: Commits::Behind(1), ..finished().last }, ..finished() };
+    let behind =
+        RunFacts { last: Sample { commits: Commits::Behind(1), ..finished().last }, ..finished() };
     let all = "a=1 b=2 c=3";
     let before_restart = Some((Ending::TimedOut, Sample { missing: Some(0), ..behind.last }));
     for (case, run, actual, expected) in [
         ("cured after the timeout", restarted(Ending::TimedOut, Fault::Deploy), all, Failed),
         ("cured after a short wait", restarted(Ending::Quiet, Fault::Deploy), all, Undecided),
-        ("stopped at a refused write", restarted(Ending::TimedOut, Fault::RefusedWrites), all, Passed),
+        (
+            "stopped at a refused write",
+            restarted(Ending::TimedOut, Fault::RefusedWrites),
+            all,
+            Passed,
+        ),
         ("livelock", RunFacts { ending: Ending::Livelock, ..finished() }, all, Failed),
         (
             "starved brokers",
@@ -332,7 +349,9 @@ fn check_19_hang_fails_only_if_it_is_proven() {
 #[test]
 fn check_23_loss_is_undecided_if_the_check_has_aborted_a_resumed_transaction() {
     let run = RunFacts { resumes_transactions: true, ..finished() };
-    for (actual, expected) in [("a=1 b=2", Undecided), ("a=1 b=2 c=3", Passed), ("a=1 b=2 c=3 d=4", Failed)] {
+    for (actual, expected) in
+        [("a=1 b=2", Undecided), ("a=1 b=2 c=3", Passed), ("a=1 b=2 c=3 d=4", Failed)]
+    {
         assert_eq!(verdict(&run, actual, &Guarantee::default()), expected, "{actual}");
     }
 }
@@ -349,14 +368,21 @@ fn check_22_last_lines_are_kept_for_a_result_that_is_overwritten() {
         [(0, false), (0, false), (1, true)]
     );
     let two_tables = Tail::new(&result("a=1 a=2 events/a=1 events/b=1 sums/a=1 sums/a=2"), 12);
-    assert_eq!((two_tables.rounds(), two_tables.topics), (2, vec!["out".to_owned(), "sums".to_owned()]));
+    assert_eq!(
+        (two_tables.rounds(), two_tables.topics),
+        (2, vec!["out".to_owned(), "sums".to_owned()])
+    );
 }
 
 #[test]
 fn check_20_later_states_in_place_of_earlier_ones_are_undecided() {
-    let reference = Reference::derive(&[&result("a=1 a=2 a=3")], &CompareOptions::default()).unwrap();
-    for (actual, expected) in [("a=3 a=3 a=3", Undecided), ("a=1 a=3", Failed), ("a=1 a=1 a=2", Failed)] {
-        let judgement = judge(&finished(), &reference.compare(&result(actual)), &Guarantee::default());
+    let reference =
+        Reference::derive(&[&result("a=1 a=2 a=3")], &CompareOptions::default()).unwrap();
+    for (actual, expected) in
+        [("a=3 a=3 a=3", Undecided), ("a=1 a=3", Failed), ("a=1 a=1 a=2", Failed)]
+    {
+        let judgement =
+            judge(&finished(), &reference.compare(&result(actual)), &Guarantee::default());
         assert_eq!(judgement.verdict, expected, "{actual}");
     }
 }
@@ -378,7 +404,8 @@ fn check_44_changelog_is_internal_only_in_kafka_streams_and_with_the_prefix_of_i
         "app-output",
     ];
     let internal = |client_id: &str| {
-        let streams = StreamsApplications::detect(vec!["app".to_owned()], &[client_id.to_owned()].into());
+        let streams =
+            StreamsApplications::detect(vec!["app".to_owned()], &[client_id.to_owned()].into());
         topics.map(|topic| streams.is_internal_topic(topic))
     };
     assert_eq!(internal("app-1f3a-StreamThread-1-producer"), [true, true, false, false, false]);
@@ -408,9 +435,18 @@ fn check_32_program_may_wait_or_write_dead_letters_but_not_hang_after_a_fault_at
         (behind(1, true), "a=1", Failed),
         (behind(2, false), "a=1 b=2 c=3 d=4", Failed),
         (RunFacts { fault: Some(Fault::RefusedWrites), ..behind(2, false) }, "a=1", Failed),
-        (RunFacts { not_played: Some("no step".to_owned()), ..down.clone() }, "a=1 b=2 c=3", Undecided),
+        (
+            RunFacts { not_played: Some("no step".to_owned()), ..down.clone() },
+            "a=1 b=2 c=3",
+            Undecided,
+        ),
     ];
     for (run, actual, expected) in cases {
-        assert_eq!(verdict(&run, actual, &Guarantee::default()), expected, "{actual}: {:?}", run.last);
+        assert_eq!(
+            verdict(&run, actual, &Guarantee::default()),
+            expected,
+            "{actual}: {:?}",
+            run.last
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! What the runs without faults show: how many inputs reach an output, duplicates, a changed order, and missing commits.
+//! What the runs without faults show: how many inputs reach an output, duplicates, a changed order,
+//! and missing commits.
 
 use super::*;
 use crate::rules::warnings::{Warning, inspect_commits, inspect_results};
@@ -16,15 +17,17 @@ fn options() -> CompareOptions {
 
 /// Writes an invoice for each of these orders, and then a shipment for each.
 fn run(orders: &[usize]) -> RunResult {
-    let events =
-        ["invoice", "shipment"].iter().flat_map(|kind| orders.iter().map(|order| event(*order, kind)));
+    let events = ["invoice", "shipment"]
+        .iter()
+        .flat_map(|kind| orders.iter().map(|order| event(*order, kind)));
     RunResult { topics: [("out".to_owned(), events.collect())].into(), ..result("") }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// The model service filters its input, has two results for each order, and may repeat or swap orders.
+    /// The model service filters its input, has two results for each order, and may repeat or swap
+    /// orders.
     #[test]
     fn check_47_warnings_name_exactly_the_duplicates_and_the_changes_of_order_within_a_key(
         mut orders in prop::sample::subsequence(Vec::from_iter(0..ORDERS), 2..=ORDERS),
@@ -57,7 +60,8 @@ proptest! {
 
 #[test]
 fn check_47_equal_records_that_cannot_be_traced_are_duplicates_only_if_the_runs_differ_in_them() {
-    let warnings = |first, second| inspect_results(&[&result(first), &result(second)], &options()).len();
+    let warnings =
+        |first, second| inspect_results(&[&result(first), &result(second)], &options()).len();
     assert_eq!(warnings("a=paid a=paid", "a=paid a=paid"), 0);
     assert_eq!(warnings("a=paid", "a=paid a=paid"), 1);
 }
@@ -78,7 +82,8 @@ fn check_47_offsets_that_stay_uncommitted_get_a_warning() {
 #[test]
 fn check_47_duplicates_are_reported_although_their_timestamps_differ() {
     let order = |number| json!({ "id": format!("order-{number:04}") });
-    let input = InputLines::new((0..3).map(|number| record("k", &order(number).to_string())).collect());
+    let input =
+        InputLines::new((0..3).map(|number| record("k", &order(number).to_string())).collect());
     let run = |start: i64| {
         let copy = |(at, number)| format!("k={} ", json!({ "order": order(number), "at": at }));
         result(&(start..).zip([0, 1, 1, 2]).map(copy).collect::<String>())
@@ -86,5 +91,8 @@ fn check_47_duplicates_are_reported_although_their_timestamps_differ() {
 
     let runs = [&run(1_700_000_001_000), &run(1_700_000_002_000)];
     let warnings = inspect_results(&runs, &CompareOptions { input, ..CompareOptions::default() });
-    assert!(matches!(&warnings[..], [Warning::Duplicates(_, extra)] if extra.total == 1), "{warnings:?}");
+    assert!(
+        matches!(&warnings[..], [Warning::Duplicates(_, extra)] if extra.total == 1),
+        "{warnings:?}"
+    );
 }

@@ -1,4 +1,5 @@
-//! Names the cause of a wrong result, but only if the facts of the run point to one. Wrong advice costs more time than none.
+//! Names the cause of a wrong result, but only if the facts of the run point to one. Wrong advice
+//! costs more time than none.
 
 use std::cmp::Ordering;
 
@@ -15,7 +16,11 @@ use crate::rules::story::{ProcessEnd, Story};
 const OUTAGE: Fault = Fault::Dependency(DependencyFault::Outage);
 
 /// `story` is the one that the report tells about this difference.
-pub(super) fn likely_cause(run: &RunFacts, part: &SourceDifference, story: Option<&Story>) -> Option<Advice> {
+pub(super) fn likely_cause(
+    run: &RunFacts,
+    part: &SourceDifference,
+    story: Option<&Story>,
+) -> Option<Advice> {
     if part.source == Source::Accepted {
         Some(Advice::AcceptsTooEarly)
     } else if !part.altered.is_empty() {
@@ -32,7 +37,8 @@ pub(super) fn likely_cause(run: &RunFacts, part: &SourceDifference, story: Optio
 fn cause_of_alteration(run: &RunFacts, part: &SourceDifference) -> Option<Advice> {
     match direction(&part.altered) {
         _ if !run.held_topics.is_empty() => Some(Advice::StateNotLoaded),
-        // This fault also kills the program once, but a swallowed error lowers a total just as well.
+        // This fault also kills the program once, but a swallowed error lowers a total just as
+        // well.
         Some(Ordering::Less) if run.fault == Some(OUTAGE) => None,
         Some(Ordering::Less) if run.history.process_ends().next().is_some() => {
             Some(Advice::LosesWorkAtRestart)
@@ -47,11 +53,15 @@ fn cause_of_repetition(run: &RunFacts, part: &SourceDifference) -> Option<Advice
         let has_lost_response = run.fault == Some(Fault::Dependency(DependencyFault::LostResponse));
         return has_lost_response.then_some(Advice::RetryNotIdempotent);
     }
-    let is_between_commits =
-        matches!(run.fault, Some(Fault::Crash(CrashPoint::BeforeCommit | CrashPoint::AfterTransaction)));
+    let is_between_commits = matches!(
+        run.fault,
+        Some(Fault::Crash(CrashPoint::BeforeCommit | CrashPoint::AfterTransaction))
+    );
     match (part.source.topic(), run.usage.has_transactions) {
         (None, _) => Some(Advice::NotIdempotent),
-        (Some(_), true) if run.usage.commits && is_between_commits => Some(Advice::CommitsOutsideTransaction),
+        (Some(_), true) if run.usage.commits && is_between_commits => {
+            Some(Advice::CommitsOutsideTransaction)
+        }
         _ if part.altered.is_empty() && matches!(run.last.commits, Commits::Behind(_)) => {
             Some(Advice::CommitsLastOffset)
         }
@@ -64,14 +74,17 @@ fn cause_of_repetition(run: &RunFacts, part: &SourceDifference) -> Option<Advice
 fn cause_of_loss(run: &RunFacts, story: Option<&Story>) -> Option<Advice> {
     let fault = run.fault?;
     let Some(story) = story else {
-        // Without a story, an exit leaves two explanations: the program has mishandled the fault, or its own exit has lost the records.
+        // Without a story, an exit leaves two explanations: the program has mishandled the fault,
+        // or its own exit has lost the records.
         let has_exited = run.history.process_ends().any(|end| end == ProcessEnd::Exit);
         return if has_exited { None } else { mishandling_of(fault, run) };
     };
-    let stops_with_sigterm = matches!(fault, Fault::Deploy | Fault::RefusedWrites | Fault::StalledReads);
+    let stops_with_sigterm =
+        matches!(fault, Fault::Deploy | Fault::RefusedWrites | Fault::StalledReads);
     let is_cut_off = match story.deliveries.last()? {
         Some(ProcessEnd::Exit) => true,
-        // The kill during an outage of a dependency loses only records that the program has failed to store, and has committed anyway.
+        // The kill during an outage of a dependency loses only records that the program has failed
+        // to store, and has committed anyway.
         Some(ProcessEnd::Stop(_)) => !stops_with_sigterm && fault != OUTAGE,
         None => false,
     };
@@ -99,7 +112,9 @@ fn mishandling_of(fault: Fault, run: &RunFacts) -> Option<Advice> {
 
     let commits = run.last.commits != Commits::None;
     let makes_writes_fail = match fault {
-        Fault::Cluster(scenario) => !matches!(scenario, CoordinatorDies | DeadBootstrapHost | Rebalance),
+        Fault::Cluster(scenario) => {
+            !matches!(scenario, CoordinatorDies | DeadBootstrapHost | Rebalance)
+        }
         _ => matches!(fault, Fault::RefusedWrites | Fault::StalledWrites),
     };
     match fault {

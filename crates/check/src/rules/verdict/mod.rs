@@ -29,14 +29,20 @@ pub(crate) struct Guarantee {
 }
 
 impl Guarantee {
-    /// The number of expected items that are neither in the result nor in a topic of `--dead-letter-topic`.
+    /// The number of expected items that are neither in the result nor in a topic of
+    /// `--dead-letter-topic`.
     pub(crate) fn missing(&self, difference: &Difference) -> u64 {
-        if self.letter_coverage(difference) == LetterCoverage::Complete { 0 } else { difference.missing() }
+        if self.letter_coverage(difference) == LetterCoverage::Complete {
+            0
+        } else {
+            difference.missing()
+        }
     }
 
     fn letter_coverage(&self, difference: &Difference) -> LetterCoverage {
-        difference
-            .letter_coverage(|part| part.source.topic().is_some_and(|topic| self.is_for_dead_letters(topic)))
+        difference.letter_coverage(|part| {
+            part.source.topic().is_some_and(|topic| self.is_for_dead_letters(topic))
+        })
     }
 
     pub(crate) fn is_for_dead_letters(&self, topic: &str) -> bool {
@@ -61,12 +67,14 @@ pub(crate) struct RunFacts {
     pub(crate) held_topics: BTreeSet<String>,
     /// The first surviving record of each partition in which `records-expire` has deleted records.
     pub(crate) log_starts: Vec<InputPlace>,
-    /// Whether the program has committed its input, and changed what `--observe` prints, between `--break` and `--repair`.
+    /// Whether the program has committed its input, and changed what `--observe` prints, between
+    /// `--break` and `--repair`.
     pub(crate) has_worked_while_broken: bool,
     pub(crate) ending: Ending,
     /// The state at the end of the run.
     pub(crate) last: Sample,
-    /// If the program had to be restarted because it left work undone: how the wait before that had ended, and in which state.
+    /// If the program had to be restarted because it left work undone: how the wait before that had
+    /// ended, and in which state.
     pub(crate) before_restart: Option<(Ending, Sample)>,
     /// Whether the program has exited by itself during the last wait.
     pub(crate) keeps_exiting: bool,
@@ -78,18 +86,29 @@ pub(crate) struct RunFacts {
     pub(crate) history: RunHistory,
 }
 
-/// Adds what the brokers know. A loss that they have seen explains the difference better than our advice does.
-pub(crate) fn judge_findings(findings: &[Finding], guarantee: &Guarantee, judgement: &mut Judgement) {
+/// Adds what the brokers know. A loss that they have seen explains the difference better than our
+/// advice does.
+pub(crate) fn judge_findings(
+    findings: &[Finding],
+    guarantee: &Guarantee,
+    judgement: &mut Judgement,
+) {
     if findings.iter().any(|finding| guarantee.is_broken_by(finding) && finding.advice.is_some()) {
         // The brokers do not know how to skip a fault.
         judgement.advice.retain(|advice| *advice == Advice::ResetsToLatest);
     }
     for finding in findings.iter().filter(|finding| finding.kind != FindingKind::NotTested) {
-        let verdict =
-            if guarantee.is_broken_by(finding) { CheckVerdict::Failed } else { CheckVerdict::Passed };
+        let verdict = if guarantee.is_broken_by(finding) {
+            CheckVerdict::Failed
+        } else {
+            CheckVerdict::Passed
+        };
         judgement.add(verdict, Fact::SeenByBrokers(finding.summary.clone()));
-        let (guess, cause) =
-            if finding.is_guess { (finding.cause.clone(), None) } else { (None, finding.cause.clone()) };
+        let (guess, cause) = if finding.is_guess {
+            (finding.cause.clone(), None)
+        } else {
+            (None, finding.cause.clone())
+        };
         judgement.facts.extend(cause.map(Fact::SeenByBrokers));
         let sentences: Vec<_> = guess.into_iter().chain(finding.advice.clone()).collect();
         // Under a failure, advice on a harmless finding would be mistaken for the cure.
@@ -136,12 +155,14 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         Commits::AtEnd => is_complete && run.before_restart.is_some(),
         _ => run.before_restart.is_some() || !run.ending.is_early(),
     };
-    if judgement.verdict == CheckVerdict::Failed && has_run_out_of_time && run.had_unplanned_outage {
+    if judgement.verdict == CheckVerdict::Failed && has_run_out_of_time && run.had_unplanned_outage
+    {
         judgement.facts.push(Fact::UnplannedOutage);
         (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, vec![Advice::Overloaded]);
     }
-    // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a restart. In production, that transaction
-    // would still be open then, so the check itself may have caused this loss.
+    // A sink like Flink's stores its open transaction in a checkpoint, and commits it after a
+    // restart. In production, that transaction would still be open then, so the check itself may
+    // have caused this loss.
     if judgement.verdict == CheckVerdict::Failed && !is_complete && run.resumes_transactions {
         judgement.facts.push(Fact::ResumedTransaction);
         (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
@@ -153,7 +174,10 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
         (judgement.verdict, judgement.advice) = (CheckVerdict::Undecided, Vec::new());
     }
     // Dead letters show that the work has failed after all.
-    if run.has_worked_while_broken && judgement.verdict == CheckVerdict::Passed && difference.missing() == 0 {
+    if run.has_worked_while_broken
+        && judgement.verdict == CheckVerdict::Passed
+        && difference.missing() == 0
+    {
         judgement.add(CheckVerdict::Undecided, Fact::BreakHadNoEffect);
     }
     if !run.held_topics.is_empty() {
@@ -170,18 +194,23 @@ pub(crate) fn judge(run: &RunFacts, difference: &Difference, guarantee: &Guarant
     judgement
 }
 
-/// Whether the program has committed a record that has survived `records-expire`, and whose result is missing.
+/// Whether the program has committed a record that has survived `records-expire`, and whose result
+/// is missing.
 ///
-/// Any other damage proves nothing. A program may rebuild a table from the beginning of its input at each start, and that is gone now. And
-/// the fillers shift the offsets of the later input, so a program that puts offsets into its results writes other ones.
+/// Any other damage proves nothing. A program may rebuild a table from the beginning of its input
+/// at each start, and that is gone now. And the fillers shift the offsets of the later input, so a
+/// program that puts offsets into its results writes other ones.
 fn has_lost_survivor(run: &RunFacts, difference: &Difference) -> bool {
     let has_survived = |place: &InputPlace| {
-        run.log_starts.iter().any(|start| start.partition == place.partition && start.offset <= place.offset)
+        run.log_starts
+            .iter()
+            .any(|start| start.partition == place.partition && start.offset <= place.offset)
     };
     let has_other_results =
         difference.sources.iter().any(|part| part.expected > 0 && !part.unexpected.is_empty());
     !has_other_results
-        && lost_stories(run, difference).any(|story| story.is_committed && has_survived(&story.place))
+        && lost_stories(run, difference)
+            .any(|story| story.is_committed && has_survived(&story.place))
 }
 
 /// Returns the stories of the missing results that can be traced to their input.
@@ -190,20 +219,26 @@ fn lost_stories(run: &RunFacts, difference: &Difference) -> impl Iterator<Item =
     origins.filter_map(|(line, text)| run.history.story(*line, text))
 }
 
-/// Returns why a result that is wrong after a fault at a dependency may still be that of a sound program.
+/// Returns why a result that is wrong after a fault at a dependency may still be that of a sound
+/// program.
 ///
-/// Suppose that a program takes a lease of five minutes on each order, and is killed. After its restart, it rightly waits for that lease,
-/// and commits nothing. Or it writes a dead letter while its database is down. In both cases a total is too low, although no record is
-/// lost. Neither can explain a result that has too much.
+/// Suppose that a program takes a lease of five minutes on each order, and is killed. After its
+/// restart, it rightly waits for that lease, and commits nothing. Or it writes a dead letter while
+/// its database is down. In both cases a total is too low, although no record is lost. Neither can
+/// explain a result that has too much.
 fn doubt_after_dependency_fault(run: &RunFacts, difference: &Difference) -> Option<Fact> {
     let is_incomplete = difference.missing() > 0;
     let letter_topics = if is_incomplete { difference.dead_letter_topics() } else { Vec::new() };
     let has_too_much = |part: &SourceDifference| match &part.source {
-        Source::Topic(name, _) if part.expected == 0 || letter_topics.contains(&name.as_str()) => false,
+        Source::Topic(name, _) if part.expected == 0 || letter_topics.contains(&name.as_str()) => {
+            false
+        }
         Source::Topic(..) => part.unexpected.total() > part.missing.total(),
         _ => part.unexpected.total() + part.duplicates.total() > part.missing.total(),
     };
-    if !run.fault.is_some_and(Fault::is_at_dependency) || difference.sources.iter().any(has_too_much) {
+    if !run.fault.is_some_and(Fault::is_at_dependency)
+        || difference.sources.iter().any(has_too_much)
+    {
         return None;
     }
     if !run.last.is_fetched || (is_incomplete && is_missing_uncommitted(run, difference)) {
@@ -212,8 +247,8 @@ fn doubt_after_dependency_fault(run: &RunFacts, difference: &Difference) -> Opti
     letter_topics.first().map(|topic| Fact::MayBeAlteredByDeadLetters((*topic).to_owned()))
 }
 
-/// Whether a partition lost its leader while no broker had a fault. On an overloaded machine, the brokers miss their heartbeats. A lack of
-/// progress is then not the program's failure.
+/// Whether a partition lost its leader while no broker had a fault. On an overloaded machine, the
+/// brokers miss their heartbeats. A lack of progress is then not the program's failure.
 pub(crate) fn has_unplanned_outage(timeline: &Timeline) -> bool {
     /// The controller notices a fault only after a session timeout.
     const DELAY_MS: u64 = 5_000;
@@ -232,14 +267,17 @@ fn judge_difference(
 ) {
     use CheckVerdict::{Failed, Passed, Undecided};
 
-    let letter_topics = if difference.missing() > 0 { difference.dead_letter_topics() } else { Vec::new() };
+    let letter_topics =
+        if difference.missing() > 0 { difference.dead_letter_topics() } else { Vec::new() };
     let mut if_missing = Failed;
     if guarantee.missing(difference) == 0 {
         if_missing = Passed;
     } else if guarantee.letter_coverage(difference) == LetterCoverage::Unknown {
         if_missing = Undecided;
         judgement.advice.push(Advice::MakeDeadLettersTraceable);
-    } else if let Some(topic) = letter_topics.iter().find(|topic| !guarantee.is_for_dead_letters(topic)) {
+    } else if let Some(topic) =
+        letter_topics.iter().find(|topic| !guarantee.is_for_dead_letters(topic))
+    {
         if_missing = Undecided;
         judgement.advice.push(Advice::NameDeadLetterTopic((*topic).to_owned()));
     } else if may_be_buffered(run, difference) {
@@ -251,9 +289,11 @@ fn judge_difference(
             judgement.add(Undecided, Fact::Regrouped(part.source.clone()));
             continue;
         }
-        let is_additional_id = part.source.is_ids() && part.expected > 0 && !guarantee.is_exactly_once;
+        let is_additional_id =
+            part.source.is_ids() && part.expected > 0 && !guarantee.is_exactly_once;
         let (allows_duplicates, allows_others) = match &part.source {
-            // A topic that only a fault makes the program write, such as one for retries, is no part of its result.
+            // A topic that only a fault makes the program write, such as one for retries, is no
+            // part of its result.
             Source::Topic(name, _) => (
                 !guarantee.is_exactly_once,
                 part.expected == 0
@@ -278,7 +318,8 @@ fn judge_difference(
         let mut shown = part.clone();
         let allowed_duplicates =
             if allows_duplicates { std::mem::take(&mut shown.duplicates).total() } else { 0 };
-        let diverted = if allows_others { std::mem::take(&mut shown.unexpected).total() } else { 0 };
+        let diverted =
+            if allows_others { std::mem::take(&mut shown.unexpected).total() } else { 0 };
         if allows_others {
             shown.altered.clear();
         }
@@ -303,9 +344,9 @@ fn judge_difference(
             && (part.missing.is_empty() || if_missing == Passed)
         {
             judgement.add(Undecided, Fact::DiffersBeyondIds(part.source.clone()));
-            judgement
-                .facts
-                .extend(SourceDifference { duplicates: Items::default(), ..*stricter.clone() }.facts());
+            judgement.facts.extend(
+                SourceDifference { duplicates: Items::default(), ..*stricter.clone() }.facts(),
+            );
             judgement.advise(Advice::DropIdFieldOrIgnore);
         }
     }
@@ -342,8 +383,9 @@ fn explain_failure(run: &RunFacts, part: &SourceDifference, judgement: &mut Judg
 
 /// Whether what is missing may only be waiting for more input.
 ///
-/// Suppose that a program writes and commits only full batches of 100 records. A fault shifts its batches, so the last 40 records wait for
-/// more input, also after a restart. They are missing from the result, but in production they would follow with the next batch.
+/// Suppose that a program writes and commits only full batches of 100 records. A fault shifts its
+/// batches, so the last 40 records wait for more input, also after a restart. They are missing from
+/// the result, but in production they would follow with the next batch.
 fn may_be_buffered(run: &RunFacts, difference: &Difference) -> bool {
     run.last.is_fetched
         && !run.keeps_exiting
@@ -378,8 +420,11 @@ fn judge_progress(run: &RunFacts, is_complete: bool, judgement: &mut Judgement) 
         Some(_) if !run.last.is_fetched => (Failed, Fact::StoppedForGood),
         Some(_) if !is_complete && run.keeps_exiting => (Passed, Fact::ExitedAgain),
         Some(_) if !is_complete => (Passed, Fact::RestartDidNotComplete),
-        Some(_) if run.fault.is_some_and(Fault::allows_stopping) => (Passed, Fact::CompletedAfterRestart),
-        // Only commits were outstanding. If a restart does not bring them either, the program commits only after a number of records.
+        Some(_) if run.fault.is_some_and(Fault::allows_stopping) => {
+            (Passed, Fact::CompletedAfterRestart)
+        }
+        // Only commits were outstanding. If a restart does not bring them either, the program
+        // commits only after a number of records.
         Some((_, Sample { missing: Some(0), is_fetched: true, .. })) => match run.last.commits {
             Commits::AtEnd => (Undecided, Fact::CommittedAfterRestart),
             _ => return,

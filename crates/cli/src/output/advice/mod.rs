@@ -1,7 +1,8 @@
 //! Puts the advice of the client's errors into the command's words.
 //!
-//! An error of the client prints its [`Advice`] for a Rust programmer, with methods and types. A user of the command has options instead.
-//! The test in this folder fails if any library message mentions Rust's API outside of an `Advice`.
+//! An error of the client prints its [`Advice`] for a Rust programmer, with methods and types. A
+//! user of the command has options instead. The test in this folder fails if any library message
+//! mentions Rust's API outside of an `Advice`.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,9 @@ pub(crate) fn for_command(error: &milena::Error) -> String {
         Advice::JoinGroup => Some("Use it with `milena consume -g GROUP`."),
         Advice::JoinShareGroup => Some("Use it with `milena consume --share-group GROUP`."),
         Advice::UseTransactions => Some("Only `milena produce` has one, so remove the setting."),
-        Advice::Seek => Some("Or choose an offset with -o or `milena groups reset`, and start again."),
+        Advice::Seek => {
+            Some("Or choose an offset with -o or `milena groups reset`, and start again.")
+        }
         Advice::KeepLocks => Some("Or read the output faster."),
         Advice::Serialize | Advice::Deserialize => Some("For schemas, use --schema-registry."),
         Advice::EnableLog => Some("Use -v."),

@@ -69,7 +69,10 @@ fn sources(name: &str) -> Vec<(String, String)> {
             }
             if path.is_dir() {
                 dirs.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs" || extension == "tsv") {
+            } else if path
+                .extension()
+                .is_some_and(|extension| extension == "rs" || extension == "tsv")
+            {
                 let text = fs::read_to_string(&path).unwrap();
                 let code = text.split("\nmod tests {").next().unwrap().to_owned();
                 files.push((path.to_string_lossy().replace('\\', "/"), code));
@@ -118,12 +121,14 @@ fn messages() -> Vec<(String, String)> {
     for (path, content) in LIBRARIES.into_iter().flat_map(sources) {
         let texts = if path.ends_with(".tsv") {
             // Only the book shows the note of a setting that works, or of one of TLS and SASL.
-            let is_security =
-                |row: &str| ["security.", "ssl.", "sasl."].iter().any(|prefix| row.starts_with(prefix));
+            let is_security = |row: &str| {
+                ["security.", "ssl.", "sasl."].iter().any(|prefix| row.starts_with(prefix))
+            };
             content
                 .lines()
                 .filter(|row| {
-                    !(path.ends_with("catalog.tsv") && (row.contains("\tworks\t") || is_security(row)))
+                    !(path.ends_with("catalog.tsv")
+                        && (row.contains("\tworks\t") || is_security(row)))
                 })
                 .map(|row| row.replace('\t', " "))
                 .collect()
@@ -151,12 +156,13 @@ fn public_names() -> BTreeSet<String> {
 }
 
 fn speaks_rust(text: &str, names: &BTreeSet<String>) -> bool {
-    let has_path = text
+    let has_path = text.as_bytes().windows(4).any(|four| {
+        four[0].is_ascii_alphanumeric() && four[1..3] == *b"::" && four[3].is_ascii_alphabetic()
+    });
+    let has_call = text
         .as_bytes()
-        .windows(4)
-        .any(|four| four[0].is_ascii_alphanumeric() && four[1..3] == *b"::" && four[3].is_ascii_alphabetic());
-    let has_call =
-        text.as_bytes().windows(3).any(|three| three[0].is_ascii_lowercase() && three[1..] == *b"()");
+        .windows(3)
+        .any(|three| three[0].is_ascii_lowercase() && three[1..] == *b"()");
     let lowercase = text.to_lowercase();
     let has_name = text.split('`').skip(1).step_by(2).any(|code| {
         // A plain word such as `all` is more often the value of a setting.
@@ -166,7 +172,8 @@ fn speaks_rust(text: &str, names: &BTreeSet<String>) -> bool {
     });
     let has_unquoted_name =
         lowercase.split("call ").skip(1).any(|rest| rest.split(' ').next().unwrap().contains('_'));
-    let has_word = ["seek to ", "seek,", "seek in", "builder", "feature `", "features `", "`tracing`"];
+    let has_word =
+        ["seek to ", "seek,", "seek in", "builder", "feature `", "features `", "`tracing`"];
     has_path
         || has_call
         || has_name
@@ -189,7 +196,8 @@ fn no_text_of_a_library_speaks_rust_in_the_command() {
 fn each_row_matches_a_text_of_a_library() {
     let messages = messages();
     let parts = OUT_OF_REACH.iter();
-    let is_used = |part: &str| messages.iter().any(|(path, text)| path.contains(part) || text.contains(part));
+    let is_used =
+        |part: &str| messages.iter().any(|(path, text)| path.contains(part) || text.contains(part));
     assert_eq!(parts.filter(|part| !is_used(part)).collect::<Vec<_>>(), [&""; 0]);
 }
 

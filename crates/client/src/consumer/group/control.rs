@@ -42,7 +42,8 @@ pub struct GroupControl<C = WithCommits> {
 #[derive(Clone, Copy, Debug)]
 pub enum WithCommits {}
 
-/// Marks a [`GroupControl`] that cannot commit, store or rewind, because only its processor knows which records are finished.
+/// Marks a [`GroupControl`] that cannot commit, store or rewind, because only its processor knows
+/// which records are finished.
 #[derive(Clone, Copy, Debug)]
 pub enum WithoutCommits {}
 
@@ -53,23 +54,26 @@ impl AsRef<Self> for GroupControl {
 }
 
 impl GroupControl {
-    /// Moves all partitions back to their last commit or seek, or to where this consumer has started them. Call it after an aborted
-    /// [`Transaction`](crate::producer::Transaction), so that the next polls return its records again. With auto-commit, the
-    /// handled records count as committed.
+    /// Moves all partitions back to their last commit or seek, or to where this consumer has
+    /// started them. Call it after an aborted [`Transaction`](crate::producer::Transaction), so
+    /// that the next polls return its records again. With auto-commit, the handled records count as
+    /// committed.
     ///
     /// # Errors
-    /// A processor or a [`TransactSession`](crate::producer::TransactSession) owns the consumer. A session rewinds by itself: drop the
-    /// batch.
+    /// A processor or a [`TransactSession`](crate::producer::TransactSession) owns the consumer. A
+    /// session rewinds by itself: drop the batch.
     pub fn rewind(&self) -> Result<()> {
         self.clock.process.check()?;
         self.handle.rewind()
     }
 
     /// Commits all records that `poll` has returned, like
-    /// [`GroupConsumer::commit`](super::GroupConsumer::commit). So call it from the task that has handled them, or from a callback.
+    /// [`GroupConsumer::commit`](super::GroupConsumer::commit). So call it from the task that has
+    /// handled them, or from a callback.
     ///
-    /// With [partition readers](super::Partitions), it leaves out the records of each reader's last poll. In the callback of
-    /// [`close`](super::GroupConsumer::close), it leaves out those of the consumer's last poll, unless they were marked as handled.
+    /// With [partition readers](super::Partitions), it leaves out the records of each reader's last
+    /// poll. In the callback of [`close`](super::GroupConsumer::close), it leaves out those of the
+    /// consumer's last poll, unless they were marked as handled.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -79,23 +83,27 @@ impl GroupControl {
         self.commit_scope(CommitScope::All).await
     }
 
-    /// Commits the offset after this record. This record and all earlier ones of its partition then count as
-    /// handled.
+    /// Commits the offset after this record. This record and all earlier ones of its partition then
+    /// count as handled.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
     /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit).
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
-        let (partition, offset) = (partition_of(last_handled), offset_of(last_handled.position_after()));
+        let (partition, offset) =
+            (partition_of(last_handled), offset_of(last_handled.position_after()));
         check_start(&partition, StartAt::Offset(offset.offset), true)?;
-        self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into())).await
+        self.commit_scope(CommitScope::Records([(partition, (offset, last_handled.origin))].into()))
+            .await
     }
 
-    /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next record to handle.
+    /// Commits these offsets: numbers, or [`OffsetAndMetadata`]. Each is the offset of the next
+    /// record to handle.
     ///
-    /// If an offset has no leader epoch and lies within the partition's last fetch, it takes the epoch from that fetch. A plain number does
-    /// not record which assignment it came from, so prefer [`commit_record`](Self::commit_record) for work that can outlast a rebalance.
+    /// If an offset has no leader epoch and lies within the partition's last fetch, it takes the
+    /// epoch from that fetch. A plain number does not record which assignment it came from, so
+    /// prefer [`commit_record`](Self::commit_record) for work that can outlast a rebalance.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
@@ -107,22 +115,23 @@ impl GroupControl {
     ) -> Result<()> {
         let offsets: BTreeMap<_, OffsetAndMetadata> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
-        offsets
-            .iter()
-            .try_for_each(|(partition, of)| check_start(partition, StartAt::Offset(of.offset), true))?;
+        offsets.iter().try_for_each(|(partition, of)| {
+            check_start(partition, StartAt::Offset(of.offset), true)
+        })?;
         self.commit_scope(CommitScope::Offsets(offsets)).await
     }
 
-    /// Starts a [commit](Self::commit), and does not retry it. Await the future for the result, or drop it:
-    /// the commit is sent in either case, in order with all other commits. Kafka: `commitAsync`.
+    /// Starts a [commit](Self::commit), and does not retry it. Await the future for the result, or
+    /// drop it: the commit is sent in either case, in order with all other commits. Kafka:
+    /// `commitAsync`.
     ///
     /// # Errors
-    /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit), but retriable errors are returned at once.
+    /// Like [`GroupConsumer::commit`](super::GroupConsumer::commit), but retriable errors are
+    /// returned at once.
     pub fn commit_async(&self) -> impl Future<Output = Result<()>> + Send + use<> {
-        let pending =
-            self.clock.process.check().map(|()| {
-                self.committing_handle().commit(CommitScope::All, CommitMode::Async, self.clock.now())
-            });
+        let pending = self.clock.process.check().map(|()| {
+            self.committing_handle().commit(CommitScope::All, CommitMode::Async, self.clock.now())
+        });
         let control = self.clone();
         async move { control.unless_refused(pending?).await? }
     }
@@ -138,11 +147,13 @@ impl GroupControl {
         self.unless_refused(pending).await?
     }
 
-    /// Returns the handle that a commit goes through, which tells the core whether it is the running callback's own commit.
+    /// Returns the handle that a commit goes through, which tells the core whether it is the
+    /// running callback's own commit.
     ///
-    /// The control that a callback receives already has the callback's handle, and so have its clones in other tasks. But a callback may
-    /// just as well call `batch.flush()` on a batch that keeps an ordinary control. If we refused that commit, the program would take the
-    /// error for a normal one, and each rebalance would redeliver records that are already stored.
+    /// The control that a callback receives already has the callback's handle, and so have its
+    /// clones in other tasks. But a callback may just as well call `batch.flush()` on a batch that
+    /// keeps an ordinary control. If we refused that commit, the program would take the error for a
+    /// normal one, and each rebalance would redeliver records that are already stored.
     pub(crate) fn committing_handle(&self) -> GroupHandle {
         match CALLBACK_HANDLE.try_with(GroupHandle::clone) {
             Ok(of_callback) if of_callback.is_same_member(&self.handle) => of_callback,
@@ -190,8 +201,9 @@ impl<C> GroupControl<C> {
         unless_refused(self.handle.consumer().metadata(), call).await
     }
 
-    /// Returns the offsets that the group has committed for these partitions: those of the next records to handle. Partitions for which
-    /// it has committed none are not in the map. Dropping this call has no effect.
+    /// Returns the offsets that the group has committed for these partitions: those of the next
+    /// records to handle. Partitions for which it has committed none are not in the map. Dropping
+    /// this call has no effect.
     ///
     /// ```no_run
     /// # async fn run(consumer: milena::GroupConsumer) -> milena::Result<()> {
@@ -210,7 +222,10 @@ impl<C> GroupControl<C> {
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         let committed = self.committed_with_metadata(partitions).await?;
-        Ok(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect())
+        Ok(committed
+            .into_iter()
+            .map(|(partition, committed)| (partition, committed.offset))
+            .collect())
     }
 
     /// Like [`committed`](Self::committed), with the leader epoch and the metadata of each offset.
@@ -227,7 +242,8 @@ impl<C> GroupControl<C> {
         self.unless_refused(pending).await?
     }
 
-    /// Returns the identity of the current membership. It changes before the callbacks of a rebalance run.
+    /// Returns the identity of the current membership. It changes before the callbacks of a
+    /// rebalance run.
     pub fn group_metadata(&self) -> GroupMetadata {
         self.handle.group_metadata()
     }
@@ -273,8 +289,8 @@ impl<C> GroupControl<C> {
         self.change_partition(partition, |consumer| consumer.seek(partition, start))
     }
 
-    /// Applies a change to a partition. The closure returns whether the partition is assigned. The change is refused if the assignment of a
-    /// new subscription would undo it.
+    /// Applies a change to a partition. The closure returns whether the partition is assigned. The
+    /// change is refused if the assignment of a new subscription would undo it.
     fn change_partition(
         &self,
         partition: &TopicPartition,
@@ -288,7 +304,8 @@ impl<C> GroupControl<C> {
         }
     }
 
-    /// Returns the offset of the next record that `poll` will return. None until the start offset is known.
+    /// Returns the offset of the next record that `poll` will return. None until the start offset
+    /// is known.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
         if self.clock.process.is_forked() {
             return None;
@@ -296,7 +313,8 @@ impl<C> GroupControl<C> {
         self.handle.consumer().position(partition)
     }
 
-    /// Returns the distance from the [position](Self::position) to the end of the partition at the last fetch.
+    /// Returns the distance from the [position](Self::position) to the end of the partition at the
+    /// last fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         if self.clock.process.is_forked() {
             return None;
@@ -323,14 +341,20 @@ impl<C> GroupControl<C> {
 
     pub(super) fn lookups(&self) -> ConsumerControl {
         let timeout = self.handle.config().consumer.api_timeout;
-        ConsumerControl { handle: self.handle.consumer().clone(), clock: Arc::clone(&self.clock), timeout }
+        ConsumerControl {
+            handle: self.handle.consumer().clone(),
+            clock: Arc::clone(&self.clock),
+            timeout,
+        }
     }
 
     /// Returns why there are no more records: None if the consumer was closed, otherwise an error.
     pub(super) fn ended<T>(&self) -> Result<Option<T>> {
         let view = self.handle.consumer().metadata().view();
         match &view.fatal {
-            Some(reason) => Err(Error::of_metadata(&MetadataError::Fatal(Arc::clone(reason)), &view)),
+            Some(reason) => {
+                Err(Error::of_metadata(&MetadataError::Fatal(Arc::clone(reason)), &view))
+            }
             None => Ok(None),
         }
     }

@@ -55,9 +55,10 @@ use crate::metadata::MetadataWatch;
 /// # }
 /// ```
 ///
-/// The consumer sends heartbeats in the background, but a rebalance needs `poll`. If the program does not call it for
-/// max.poll.interval.ms, the consumer leaves its group; the next `poll` joins again. Dropping the consumer does not block: it
-/// commits the handled records and leaves the group in the background.
+/// The consumer sends heartbeats in the background, but a rebalance needs `poll`. If the program
+/// does not call it for max.poll.interval.ms, the consumer leaves its group; the next `poll` joins
+/// again. Dropping the consumer does not block: it commits the handled records and leaves the group
+/// in the background.
 pub struct GroupConsumer {
     control: GroupControl,
     driver: DriverHandle,
@@ -80,7 +81,8 @@ enum PartitionSource {
     Assigned,
 }
 
-/// A running poll. The time that the application waits in it does not count against max.poll.interval.ms.
+/// A running poll. The time that the application waits in it does not count against
+/// max.poll.interval.ms.
 struct PollGuard<'a>(&'a GroupControl);
 
 impl<'a> PollGuard<'a> {
@@ -103,8 +105,9 @@ impl Drop for PollGuard<'_> {
 }
 
 impl GroupConsumer {
-    /// A builder with settings under Kafka's names, such as those of a [properties file](crate::properties::read). One of them is
-    /// `group.id`. To configure the consumer in code, begin with [`Consumer::builder`](crate::Consumer::builder).
+    /// A builder with settings under Kafka's names, such as those of a [properties
+    /// file](crate::properties::read). One of them is `group.id`. To configure the consumer in
+    /// code, begin with [`Consumer::builder`](crate::Consumer::builder).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> GroupConsumerBuilder {
@@ -114,14 +117,17 @@ impl GroupConsumer {
 
     /// Replaces the subscription with these topics. The next [`poll`](Self::poll) joins the group.
     ///
-    /// An empty list unsubscribes. The next `poll`, [`unsubscribe`](Self::unsubscribe) or `close` then releases the partitions, and the
-    /// records of the last poll do not count as handled. A topic that leaves the subscription and returns continues at the group's commit.
+    /// An empty list unsubscribes. The next `poll`, [`unsubscribe`](Self::unsubscribe) or `close`
+    /// then releases the partitions, and the records of the last poll do not count as handled. A
+    /// topic that leaves the subscription and returns continues at the group's commit.
     ///
     /// # Errors
-    /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does not change.
+    /// A name is empty, or the consumer has a pattern or assigned partitions. The subscription does
+    /// not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         self.control.clock.process.check()?;
-        let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
+        let names: BTreeSet<Arc<str>> =
+            topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.is_empty() {
             self.end_source();
             return Ok(());
@@ -132,26 +138,28 @@ impl GroupConsumer {
         self.select(TopicSelection::Names(names.into_iter().collect()), PartitionSource::Names)
     }
 
-    /// Replaces the subscription with all topics that match a pattern, including those that are created later.
+    /// Replaces the subscription with all topics that match a pattern, including those that are
+    /// created later.
     ///
     /// # Errors
-    /// The consumer has named topics or assigned partitions: call [`unsubscribe`](Self::unsubscribe) first. Or a pattern
-    /// [for the broker](Pattern::for_broker) is empty, or the consumer uses the classic protocol.
+    /// The consumer has named topics or assigned partitions: call
+    /// [`unsubscribe`](Self::unsubscribe) first. Or a pattern [for the broker](Pattern::for_broker)
+    /// is empty, or the consumer uses the classic protocol.
     pub fn subscribe_pattern(&mut self, pattern: Pattern) -> Result<()> {
         let is_classic = self.control.handle.config().protocol == GroupProtocol::Classic;
         match pattern.0 {
             TopicSelection::BrokerRegex(regex) if regex.is_empty() => {
                 Err(refused("cannot subscribe: the pattern is empty"))
             }
-            TopicSelection::BrokerRegex(_) if is_classic => {
-                Err(refused("a pattern for the broker needs `group.protocol=consumer`: use `Pattern::new`"))
-            }
+            TopicSelection::BrokerRegex(_) if is_classic => Err(refused(
+                "a pattern for the broker needs `group.protocol=consumer`: use `Pattern::new`",
+            )),
             selection => self.select(selection, PartitionSource::Pattern),
         }
     }
 
-    /// Replaces the subscription with all topics whose names `matches` accepts. This includes topics that are created later,
-    /// after the next refresh of the metadata (metadata.max.age.ms).
+    /// Replaces the subscription with all topics whose names `matches` accepts. This includes
+    /// topics that are created later, after the next refresh of the metadata (metadata.max.age.ms).
     ///
     /// ```no_run
     /// # fn run(consumer: &mut milena::GroupConsumer) -> milena::Result<()> {
@@ -161,7 +169,8 @@ impl GroupConsumer {
     /// ```
     ///
     /// # Errors
-    /// The consumer has named topics or assigned partitions: call [`unsubscribe`](Self::unsubscribe) first.
+    /// The consumer has named topics or assigned partitions: call
+    /// [`unsubscribe`](Self::unsubscribe) first.
     pub fn subscribe_matching(
         &mut self,
         matches: impl Fn(&str) -> bool + Send + Sync + 'static,
@@ -170,14 +179,18 @@ impl GroupConsumer {
         self.select(TopicSelection::Matching(filter), PartitionSource::Pattern)
     }
 
-    /// Replaces the assigned partitions. The consumer does not share them with the members of its group, but it commits offsets
-    /// for the group, and [`StartAt::Committed`] continues at these. A partition that stays with the same start keeps its
-    /// position and its pause. Auto-commit first commits the [handled](Self::mark_handled) records.
+    /// Replaces the assigned partitions. The consumer does not share them with the members of its
+    /// group, but it commits offsets for the group, and [`StartAt::Committed`] continues at these.
+    /// A partition that stays with the same start keeps its position and its pause. Auto-commit
+    /// first commits the [handled](Self::mark_handled) records.
     ///
     /// # Errors
-    /// A partition or an offset is negative, or the consumer subscribes to topics: call [`unsubscribe`](Self::unsubscribe)
-    /// first.
-    pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>) -> Result<()> {
+    /// A partition or an offset is negative, or the consumer subscribes to topics: call
+    /// [`unsubscribe`](Self::unsubscribe) first.
+    pub fn assign(
+        &mut self,
+        partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+    ) -> Result<()> {
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, true))?;
         self.change_source(PartitionSource::Assigned)?;
@@ -196,8 +209,8 @@ impl GroupConsumer {
         let is_leaving = source == PartitionSource::Assigned && self.control.handle.is_member();
         if is_leaving || ![PartitionSource::None, source].contains(&self.source) {
             return Err(refused(
-                "topic names, a pattern and assigned partitions are mutually exclusive: call `unsubscribe` \
-                 first",
+                "topic names, a pattern and assigned partitions are mutually exclusive: call \
+                 `unsubscribe` first",
             ));
         }
         self.source = source;
@@ -224,8 +237,8 @@ impl GroupConsumer {
         }
     }
 
-    /// Releases all partitions and leaves the group. With auto-commit, the handled records are committed. As with
-    /// [`close`](Self::close), those of the last poll do not count as handled.
+    /// Releases all partitions and leaves the group. With auto-commit, the handled records are
+    /// committed. As with [`close`](Self::close), those of the last poll do not count as handled.
     ///
     /// If this future is dropped, the next `unsubscribe`, `poll` or `close` completes it.
     ///
@@ -238,18 +251,21 @@ impl GroupConsumer {
         self.callbacks.run_until_left(&self.control).await
     }
 
-    /// Waits for the next records. Each call returns up to max.poll.records records from a single partition, in order. Returns None when
-    /// the consumer was closed through its [control](Self::control).
+    /// Waits for the next records. Each call returns up to max.poll.records records from a single
+    /// partition, in order. Returns None when the consumer was closed through its
+    /// [control](Self::control).
     ///
-    /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
+    /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the
+    /// reason.
     ///
-    /// With each call, the records of earlier calls count as handled. If this future is dropped, no record is lost: the next
-    /// call returns it.
+    /// With each call, the records of earlier calls count as handled. If this future is dropped, no
+    /// record is lost: the next call returns it.
     ///
     /// # Errors
-    /// A partition cannot be read ([`Error::partition`] names it); the consumer has lost its membership (the next call joins the group
-    /// again); or the [`RebalanceListener`] has returned an error. After [`ErrorKind::NotAuthorized`] the consumer continues by itself once
-    /// it has the permission.
+    /// A partition cannot be read ([`Error::partition`] names it); the consumer has lost its
+    /// membership (the next call joins the group again); or the [`RebalanceListener`] has returned
+    /// an error. After [`ErrorKind::NotAuthorized`] the consumer continues by itself once it has
+    /// the permission.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         Ok(self.poll_batches().await?.map(ConsumerRecords::new))
     }
@@ -267,77 +283,89 @@ impl GroupConsumer {
             match self.control.unless_refused(event).await? {
                 Some(GroupEvent::Fetched(fetched)) => return fetched.map(Some),
                 Some(GroupEvent::Failed(error)) => return Err(error),
-                Some(GroupEvent::Rebalance(event)) => self.callbacks.run(&self.control, &event).await,
+                Some(GroupEvent::Rebalance(event)) => {
+                    self.callbacks.run(&self.control, &event).await
+                }
                 None => return self.control.ended(),
             }
         }
     }
 
-    /// Marks the records of the last poll as handled, as the next poll would. Call it before [`close`](Self::close) if your loop has
-    /// ended without an error. It has no effect if you [store](Self::store) offsets.
+    /// Marks the records of the last poll as handled, as the next poll would. Call it before
+    /// [`close`](Self::close) if your loop has ended without an error. It has no effect if you
+    /// [store](Self::store) offsets.
     pub fn mark_handled(&self) {
         if !self.control.clock.process.is_forked() {
             self.control.handle.release_records();
         }
     }
 
-    /// Commits all records that `poll` has returned, and waits for the response. If you [store](Self::store) offsets, it commits only
-    /// those.
+    /// Commits all records that `poll` has returned, and waits for the response. If you
+    /// [store](Self::store) offsets, it commits only those.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
-    /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the records again. Retriable errors
-    /// are returned only after default.api.timeout.ms. [`ErrorKind::RebalanceInProgress`] means: poll, and commit again.
+    /// [`ErrorKind::CommitFailed`] if partitions have moved to other members, which then get the
+    /// records again. Retriable errors are returned only after default.api.timeout.ms.
+    /// [`ErrorKind::RebalanceInProgress`] means: poll, and commit again.
     ///
-    /// While a method of the [`RebalanceListener`] runs, a commit that is not its own fails at once with `RebalanceInProgress`. After a
-    /// method has failed, commits fail with its error until `poll` has returned it.
+    /// While a method of the [`RebalanceListener`] runs, a commit that is not its own fails at once
+    /// with `RebalanceInProgress`. After a method has failed, commits fail with its error until
+    /// `poll` has returned it.
     pub async fn commit(&self) -> Result<()> {
         self.control.commit().await
     }
 
-    /// Commits the offset after this record. This record and all earlier ones of its partition then count as
-    /// handled.
+    /// Commits the offset after this record. This record and all earlier ones of its partition then
+    /// count as handled.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///
     /// # Errors
-    /// Like [`commit`](Self::commit). Also [`ErrorKind::CommitFailed`] if the partition was revoked since the record's poll, or its
-    /// topic was deleted and recreated.
+    /// Like [`commit`](Self::commit). Also [`ErrorKind::CommitFailed`] if the partition was revoked
+    /// since the record's poll, or its topic was deleted and recreated.
     pub async fn commit_record(&self, last_handled: &ConsumerRecord) -> Result<()> {
         self.control.commit_record(last_handled).await
     }
 
-    /// Marks this record and all earlier ones of its partition as handled. It needs `enable.auto.offset.store=false`: auto-commit and
-    /// [`commit`](Self::commit) then cover only stored records, even after a seek.
+    /// Marks this record and all earlier ones of its partition as handled. It needs
+    /// `enable.auto.offset.store=false`: auto-commit and [`commit`](Self::commit) then cover only
+    /// stored records, even after a seek.
     ///
-    /// The call is ignored if the partition was revoked since the record's poll, or its topic was deleted and recreated.
+    /// The call is ignored if the partition was revoked since the record's poll, or its topic was
+    /// deleted and recreated.
     ///
     /// # Errors
-    /// [`ErrorKind::Refused`] unless `enable.auto.offset.store=false` is set, or if a processor or a `TransactSession` owns the consumer.
+    /// [`ErrorKind::Refused`] unless `enable.auto.offset.store=false` is set, or if a processor or
+    /// a `TransactSession` owns the consumer.
     pub fn store(&self, last_handled: &ConsumerRecord) -> Result<()> {
         self.control.store(last_handled)
     }
 
-    /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
-    /// [control](Self::control).
+    /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through
+    /// its [control](Self::control).
     ///
-    /// **A record counts as handled when the stream is asked for the next one.** `for_each_concurrent`, `buffered`, `chunks` and
-    /// spawned tasks ask before the work has ended, so a crash would skip records. For concurrent work, use `process`, with the
-    /// feature `processor`.
+    /// **A record counts as handled when the stream is asked for the next one.**
+    /// `for_each_concurrent`, `buffered`, `chunks` and spawned tasks ask before the work has ended,
+    /// so a crash would skip records. For concurrent work, use `process`, with the feature
+    /// `processor`.
     ///
-    /// Dropping the stream loses no records: the next poll returns those that the stream has not returned.
+    /// Dropping the stream loses no records: the next poll returns those that the stream has not
+    /// returned.
     pub fn stream(&mut self) -> GroupStream<'_> {
         GroupStream::new(self)
     }
 
-    /// Reads each partition in its own task. In a rebalance, the readers of revoked partitions end, so no callback is
-    /// needed. With a [`RebalanceListener`], [`Partitions::next`] returns an error.
+    /// Reads each partition in its own task. In a rebalance, the readers of revoked partitions end,
+    /// so no callback is needed. With a [`RebalanceListener`], [`Partitions::next`] returns an
+    /// error.
     pub fn into_partitions(self) -> Partitions {
         Partitions::new(self)
     }
 
-    /// Keeps rebalance callbacks out of tokio's tasks, for a consumer whose calls block their thread.
+    /// Keeps rebalance callbacks out of tokio's tasks, for a consumer whose calls block their
+    /// thread.
     pub(crate) fn run_callbacks_on_calling_thread(&mut self) {
         self.callbacks.run_on_calling_thread();
     }
@@ -388,20 +416,23 @@ impl GroupConsumer {
         self.control.lookups().offsets_for_times(times).await
     }
 
-    /// With auto-commit, commits the handled records. Then releases the partitions, leaves the group, and closes the
-    /// connections. Takes at most `timeout`, and keeps a third of it, at most 5 s, for the last commit and for leaving.
+    /// With auto-commit, commits the handled records. Then releases the partitions, leaves the
+    /// group, and closes the connections. Takes at most `timeout`, and keeps a third of it, at most
+    /// 5 s, for the last commit and for leaving.
     ///
-    /// The records of the last poll do not count as handled, because your work on them may have failed. They are redelivered, unless you
-    /// call [`mark_handled`](Self::mark_handled) or [`commit`](Self::commit) first.
+    /// The records of the last poll do not count as handled, because your work on them may have
+    /// failed. They are redelivered, unless you call [`mark_handled`](Self::mark_handled) or
+    /// [`commit`](Self::commit) first.
     ///
-    /// A running method of the [`RebalanceListener`] gets the rest of the timeout. If it does not finish, or a method has failed whose error
-    /// no poll has returned, nothing more is committed.
+    /// A running method of the [`RebalanceListener`] gets the rest of the timeout. If it does not
+    /// finish, or a method has failed whose error no poll has returned, nothing more is committed.
     ///
     /// If this future is dropped, the consumer leaves its group in the background.
     ///
     /// # Errors
-    /// The first error of the [`RebalanceListener`], or [`ErrorKind::Timeout`]. A failed auto-commit is only logged, as in Java: call
-    /// [`commit`](Self::commit) first to get its error.
+    /// The first error of the [`RebalanceListener`], or [`ErrorKind::Timeout`]. A failed
+    /// auto-commit is only logged, as in Java: call [`commit`](Self::commit) first to get its
+    /// error.
     pub async fn close(self, timeout: Duration) -> Result<()> {
         self.close_with(timeout, GroupMembershipOperation::Default).await
     }
@@ -410,22 +441,29 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// Like [`close`](Self::close).
-    pub async fn close_with(mut self, timeout: Duration, operation: GroupMembershipOperation) -> Result<()> {
+    pub async fn close_with(
+        mut self,
+        timeout: Duration,
+        operation: GroupMembershipOperation,
+    ) -> Result<()> {
         self.control.clock.process.check()?;
         self.control.handle.set_leave_operation(operation);
-        // No callback may outlive this future, so none needs a task. A task could not run if the program blocks its runtime on this close,
-        // as a `Drop` implementation might.
+        // No callback may outlive this future, so none needs a task. A task could not run if the
+        // program blocks its runtime on this close, as a `Drop` implementation might.
         self.run_callbacks_on_calling_thread();
 
-        let (now, release_timeout) = (self.control.clock.now(), GroupHandle::release_timeout(timeout));
+        let (now, release_timeout) =
+            (self.control.clock.now(), GroupHandle::release_timeout(timeout));
         let client = self.control.handle.consumer().client().clone();
         let left = client.until(now + release_timeout, self.unsubscribe()).await;
         let wait_reason = self.control.handle.leave_wait_reason();
         self.control.handle.close(now + timeout);
         self.driver.ended().await;
         left.unwrap_or_else(|| {
-            let text =
-                format!("close timed out after {} ms waiting for {wait_reason}", release_timeout.as_millis());
+            let text = format!(
+                "close timed out after {} ms waiting for {wait_reason}",
+                release_timeout.as_millis()
+            );
             let of_listener = self.control.handle.take_callback_error();
             Err(of_listener.unwrap_or_else(|| Error::new(ErrorKind::Timeout, text)))
         })
@@ -448,8 +486,8 @@ fn refused(text: &'static str) -> Error {
     Error::new(ErrorKind::Refused, text)
 }
 
-/// A regular expression for [`subscribe_pattern`](GroupConsumer::subscribe_pattern). It must match the whole name of a
-/// topic, as in Kafka.
+/// A regular expression for [`subscribe_pattern`](GroupConsumer::subscribe_pattern). It must match
+/// the whole name of a topic, as in Kafka.
 ///
 /// ```
 /// assert!(milena::consumer::Pattern::new("orders-.*").is_ok());
@@ -459,21 +497,24 @@ fn refused(text: &'static str) -> Error {
 pub struct Pattern(pub(super) TopicSelection);
 
 impl Pattern {
-    /// Creates a pattern that this client matches against the topics of each metadata refresh (metadata.max.age.ms).
+    /// Creates a pattern that this client matches against the topics of each metadata refresh
+    /// (metadata.max.age.ms).
     ///
     /// # Errors
     /// The expression is invalid.
     pub fn new(regex: &str) -> Result<Self> {
         // The expression must be valid alone, too: `a)(b` would be valid in the parentheses.
-        let whole =
-            Regex::new(regex).and_then(|_| Regex::new(&format!("^(?:{regex})$"))).map_err(|error| {
+        let whole = Regex::new(regex).and_then(|_| Regex::new(&format!("^(?:{regex})$"))).map_err(
+            |error| {
                 Error::new(ErrorKind::Refused, format!("invalid topic pattern `{regex}`: {error}"))
-            })?;
+            },
+        )?;
         Ok(Self(TopicSelection::Matching(Arc::new(move |topic| whole.is_match(topic)))))
     }
 
-    /// Creates a pattern in RE2 syntax that the group's coordinator matches. It needs `group.protocol=consumer`, and
-    /// exclude.internal.topics does not apply. If it is invalid, `poll` returns the error. Kafka: `SubscriptionPattern`.
+    /// Creates a pattern in RE2 syntax that the group's coordinator matches. It needs
+    /// `group.protocol=consumer`, and exclude.internal.topics does not apply. If it is invalid,
+    /// `poll` returns the error. Kafka: `SubscriptionPattern`.
     pub fn for_broker(regex: impl Into<String>) -> Self {
         Self(TopicSelection::BrokerRegex(regex.into()))
     }

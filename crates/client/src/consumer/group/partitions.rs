@@ -12,8 +12,8 @@ use super::{GroupConsumer, GroupControl, PollGuard};
 use crate::consumer::records::{ConsumerRecord, ConsumerRecords};
 use crate::error::{Error, ErrorKind, Result};
 
-/// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in its own task, so that a slow
-/// partition does not delay the others.
+/// Returns a reader for each partition that is assigned to a [`GroupConsumer`]. Run each reader in
+/// its own task, so that a slow partition does not delay the others.
 ///
 /// ```no_run
 /// # async fn store(_: &milena::ConsumerRecords) -> milena::Result<()> { Ok(()) }
@@ -34,9 +34,9 @@ use crate::error::{Error, ErrorKind, Result};
 ///
 /// Dropping this closes the consumer and ends all readers.
 ///
-/// The consumer counts as polling while the program waits in [`next`](Self::next) or in any reader's `poll`, so max.poll.interval.ms does
-/// not catch a single stuck reader. Readers cannot be combined with a rebalance listener, and their offsets cannot be committed in a
-/// transaction.
+/// The consumer counts as polling while the program waits in [`next`](Self::next) or in any
+/// reader's `poll`, so max.poll.interval.ms does not catch a single stuck reader. Readers cannot be
+/// combined with a rebalance listener, and their offsets cannot be committed in a transaction.
 #[derive(Debug)]
 pub struct Partitions {
     consumer: GroupConsumer,
@@ -50,28 +50,33 @@ impl Partitions {
         Self { consumer }
     }
 
-    /// Waits for the next partition that needs a reader: a new one, or one whose reader was dropped while it was still assigned.
-    /// The latter continues at its committed offset, after a pause of 100 ms to 1 s.
+    /// Waits for the next partition that needs a reader: a new one, or one whose reader was dropped
+    /// while it was still assigned. The latter continues at its committed offset, after a pause of
+    /// 100 ms to 1 s.
     /// Returns None when the consumer was closed through its
     /// [control](GroupConsumer::control).
     ///
     /// If this future is dropped, no partition is lost.
     ///
     /// # Errors
-    /// The consumer has lost its membership. The next call joins the group again. [`ErrorKind::Config`] if the consumer has a
-    /// [listener](super::RebalanceListener): readers replace its callbacks.
+    /// The consumer has lost its membership. The next call joins the group again.
+    /// [`ErrorKind::Config`] if the consumer has a [listener](super::RebalanceListener): readers
+    /// replace its callbacks.
     pub async fn next(&mut self) -> Result<Option<PartitionReader>> {
         if self.consumer.callbacks.has_listener() {
-            let text = "`into_partitions` never calls a rebalance listener: remove the listener, and do its work where a reader begins and ends";
+            let text = "`into_partitions` never calls a rebalance listener: remove the listener, \
+                and do its work where a reader begins and ends";
             return Err(Error::new(ErrorKind::Config, text));
         }
         self.consumer.check_source()?;
         let control = &self.consumer.control;
         let _poll = PollGuard::new(control, None);
         match control.unless_refused(poll_fn(|cx| control.handle.poll_partition(cx))).await? {
-            Some(Ok(partition)) => {
-                Ok(Some(PartitionReader { control: control.clone(), partition, is_dropped: Arc::default() }))
-            }
+            Some(Ok(partition)) => Ok(Some(PartitionReader {
+                control: control.clone(),
+                partition,
+                is_dropped: Arc::default(),
+            })),
             Some(Err(error)) => Err(error),
             None => control.ended(),
         }
@@ -82,9 +87,11 @@ impl Partitions {
         self.consumer.control()
     }
 
-    /// Ends all readers and waits until they are dropped; they can still commit. Then closes the consumer. Takes at most `timeout`.
+    /// Ends all readers and waits until they are dropped; they can still commit. Then closes the
+    /// consumer. Takes at most `timeout`.
     ///
-    /// If a reader is busy for too long, the consumer still auto-commits the handled records and leaves its group.
+    /// If a reader is busy for too long, the consumer still auto-commits the handled records and
+    /// leaves its group.
     ///
     /// # Errors
     /// Like [`GroupConsumer::close`].
@@ -92,7 +99,8 @@ impl Partitions {
         self.consumer.close(timeout).await
     }
 
-    /// Leaves the group at once, and closes the consumer. All readers must have ended, and must have waited for their last commits.
+    /// Leaves the group at once, and closes the consumer. All readers must have ended, and must
+    /// have waited for their last commits.
     #[cfg(feature = "processor")]
     pub(crate) async fn close_without_commit(self, timeout: Duration) {
         let GroupConsumer { control, driver, .. } = &self.consumer;
@@ -105,15 +113,17 @@ impl Partitions {
     }
 }
 
-/// Reads one partition. Drop it when the partition is revoked: the rebalance waits for that, for at most max.poll.interval.ms.
+/// Reads one partition. Drop it when the partition is revoked: the rebalance waits for that, for at
+/// most max.poll.interval.ms.
 ///
-/// Outside a rebalance, max.poll.interval.ms does not detect a hanging reader, because the consumer counts as polling while
-/// [`Partitions::next`] or any other reader is waiting.
+/// Outside a rebalance, max.poll.interval.ms does not detect a hanging reader, because the consumer
+/// counts as polling while [`Partitions::next`] or any other reader is waiting.
 #[derive(Debug)]
 pub struct PartitionReader {
     pub(crate) control: GroupControl,
     partition: TopicPartition,
-    /// Set when the reader is dropped, so that its remaining futures do not attach to the partition's next reader.
+    /// Set when the reader is dropped, so that its remaining futures do not attach to the
+    /// partition's next reader.
     is_dropped: Arc<AtomicBool>,
 }
 
@@ -123,10 +133,11 @@ impl PartitionReader {
         &self.partition
     }
 
-    /// Waits for the next records. Returns None when the partition was revoked. You can still commit then.
+    /// Waits for the next records. Returns None when the partition was revoked. You can still
+    /// commit then.
     ///
-    /// With each call, the records of earlier calls count as handled. If this future is dropped, no record is
-    /// lost.
+    /// With each call, the records of earlier calls count as handled. If this future is dropped, no
+    /// record is lost.
     ///
     /// # Errors
     /// The partition cannot be read. Drop this reader; [`Partitions::next`] then returns a new one.
@@ -134,20 +145,23 @@ impl PartitionReader {
         self.control.clock.process.check()?;
         let handle = &self.control.handle;
         let _poll = PollGuard::new(&self.control, Some(&self.partition));
-        let fetched = poll_fn(|cx| handle.poll_fetched(&self.partition, cx, self.control.clock.now()));
+        let fetched =
+            poll_fn(|cx| handle.poll_fetched(&self.partition, cx, self.control.clock.now()));
         let polled = self.control.unless_refused(fetched).await?;
         Ok(polled.transpose()?.map(ConsumerRecords::new))
     }
 
-    /// Completes when the partition is revoked or [lost](Self::lost), without a poll. Finish your work, commit, and drop the reader.
+    /// Completes when the partition is revoked or [lost](Self::lost), without a poll. Finish your
+    /// work, commit, and drop the reader.
     ///
-    /// The future does not borrow the reader, so it can wait beside [`poll`](Self::poll), or in another task.
+    /// The future does not borrow the reader, so it can wait beside [`poll`](Self::poll), or in
+    /// another task.
     pub fn revoked(&self) -> impl Future<Output = ()> + Send + use<> {
         self.wait_for_right(|right| right != ReaderPermission::Read)
     }
 
-    /// Completes when the partition may have another owner, so that commits fail. Cancel your work. It also completes when the consumer is
-    /// closed, and when the reader is dropped.
+    /// Completes when the partition may have another owner, so that commits fail. Cancel your work.
+    /// It also completes when the consumer is closed, and when the reader is dropped.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
         self.wait_for_right(|right| right == ReaderPermission::Nothing)
     }
@@ -161,7 +175,9 @@ impl PartitionReader {
         async move {
             while !control.clock.process.is_forked() {
                 let changed = control.handle.listen_to_reader_rights();
-                if is_awaited(control.handle.reader_right(&partition)) || is_dropped.load(Ordering::Acquire) {
+                if is_awaited(control.handle.reader_right(&partition))
+                    || is_dropped.load(Ordering::Acquire)
+                {
                     return;
                 }
                 changed.await;
@@ -179,7 +195,8 @@ impl PartitionReader {
         self.control.commit_partition(&self.partition).await
     }
 
-    /// Commits the offset after this record. This record and all earlier ones then count as handled.
+    /// Commits the offset after this record. This record and all earlier ones then count as
+    /// handled.
     ///
     /// If this future is dropped while it waits, the offsets may still be committed.
     ///

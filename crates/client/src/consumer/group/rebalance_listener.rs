@@ -17,34 +17,41 @@ use super::control::{CALLBACK_HANDLE, GroupControl};
 use crate::error::Result;
 use crate::machine::Machine;
 
-/// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`). [`poll`](super::GroupConsumer::poll) runs
-/// them, one at a time.
+/// Callbacks for a rebalance (Kafka: `ConsumerRebalanceListener`).
+/// [`poll`](super::GroupConsumer::poll) runs them, one at a time.
 ///
-/// A method that has to wait continues in a task of the tokio runtime. So it makes progress while your loop does other work, whether you
-/// drop a `poll` or stop awaiting a [stream](super::GroupConsumer::stream), and your loop may wait for a lock that it holds. The next poll
-/// waits for the method. Without a tokio runtime, only polls continue it. A method that `close` starts runs within that call. A method that
-/// takes max.poll.interval.ms ends the membership.
+/// A method that has to wait continues in a task of the tokio runtime. So it makes progress while
+/// your loop does other work, whether you drop a `poll` or stop awaiting a
+/// [stream](super::GroupConsumer::stream), and your loop may wait for a lock that it holds. The
+/// next poll waits for the method. Without a tokio runtime, only polls continue it. A method that
+/// `close` starts runs within that call. A method that takes max.poll.interval.ms ends the
+/// membership.
 ///
-/// An error does not stop the rebalance: `poll` returns the first one afterwards. With `group.protocol=consumer`, partitions
-/// whose `assigned` has failed are not read, and `assigned` is called for them again.
+/// An error does not stop the rebalance: `poll` returns the first one afterwards. With
+/// `group.protocol=consumer`, partitions whose `assigned` has failed are not read, and `assigned`
+/// is called for them again.
 ///
 /// To return an error of your own, wrap it with [`Error::other`](crate::Error::other).
 ///
 /// # Commits
-/// No commit overtakes a method, because it could cover records that the method then fails to store:
+/// No commit overtakes a method, because it could cover records that the method then fails to
+/// store:
 ///
-/// - While a method runs, only its own commits are sent. These are the commits that it makes itself, through any control of this consumer,
-///   and those that other tasks make through a clone of its `control` argument. Any other commit fails at once with
+/// - While a method runs, only its own commits are sent. These are the commits that it makes
+///   itself, through any control of this consumer, and those that other tasks make through a clone
+///   of its `control` argument. Any other commit fails at once with
 ///   [`RebalanceInProgress`](crate::ErrorKind::RebalanceInProgress).
-/// - After a method has failed, all commits fail with its error, until `poll`, `unsubscribe` or `close` has returned that error. Later
-///   commits cover all polled records again, so keep your records until their write has succeeded.
+/// - After a method has failed, all commits fail with its error, until `poll`, `unsubscribe` or
+///   `close` has returned that error. Later commits cover all polled records again, so keep your
+///   records until their write has succeeded.
 ///
-/// In both cases auto-commit skips its turn, also in `close`, and a transaction that takes the consumer's offsets is aborted.
+/// In both cases auto-commit skips its turn, also in `close`, and a transaction that takes the
+/// consumer's offsets is aborted.
 ///
 /// # Example
 ///
-/// This loop collects records for a database, and writes them once a second and before a partition moves. A batch handler
-/// (`GroupConsumer::process_batches`) does the same with less code.
+/// This loop collects records for a database, and writes them once a second and before a partition
+/// moves. A batch handler (`GroupConsumer::process_batches`) does the same with less code.
 ///
 /// ```no_run
 /// use milena::consumer::{GroupControl, RebalanceListener};
@@ -94,8 +101,8 @@ use crate::machine::Machine;
 /// }
 /// ```
 pub trait RebalanceListener: Send + 'static {
-    /// Called when partitions were added to this member. Their records are returned after this method has completed. A
-    /// [seek](GroupControl::seek) has priority over the committed offset.
+    /// Called when partitions were added to this member. Their records are returned after this
+    /// method has completed. A [seek](GroupControl::seek) has priority over the committed offset.
     fn assigned(
         &mut self,
         _control: &GroupControl,
@@ -104,7 +111,8 @@ pub trait RebalanceListener: Send + 'static {
         async { Ok(()) }
     }
 
-    /// Called when partitions are revoked. They move to other members when this method has completed. You can still commit.
+    /// Called when partitions are revoked. They move to other members when this method has
+    /// completed. You can still commit.
     fn revoked(
         &mut self,
         _control: &GroupControl,
@@ -113,7 +121,8 @@ pub trait RebalanceListener: Send + 'static {
         async { Ok(()) }
     }
 
-    /// Called when this member has lost partitions. They may already belong to other members, so commits fail.
+    /// Called when this member has lost partitions. They may already belong to other members, so
+    /// commits fail.
     fn lost(
         &mut self,
         control: &GroupControl,
@@ -149,30 +158,41 @@ impl<L: RebalanceListener> AnyListener for L {
 /// The event of a callback, and whether the callback has succeeded.
 type CallbackOutcome = (RebalanceEvent, bool);
 
-/// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll (behaviour consumer_92).
+/// A callback that has begun. It belongs to the consumer, so that it outlives a dropped poll
+/// (behaviour consumer_92).
 enum RunningCallback {
-    /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move between threads.
+    /// The mutex is never locked. It makes the consumer `Sync`, so that its futures can move
+    /// between threads.
     InPoll(Mutex<Pin<Box<dyn Future<Output = CallbackOutcome> + Send>>>),
     InTask(JoinHandle<CallbackOutcome>, runtime::Id),
 }
 
-/// Runs one callback at a time, independently of the poll that has started it (behaviour listener_01).
+/// Runs one callback at a time, independently of the poll that has started it (behaviour
+/// listener_01).
 ///
-/// A callback moves to a task as soon as it has to wait. It would be too late to do that when the poll is dropped, because a program can
-/// also stop awaiting a poll without dropping it. A stream does so whenever another branch of a `select!` wins. If that branch needs a lock
-/// which the suspended callback holds, neither of them would ever continue.
+/// A callback moves to a task as soon as it has to wait. It would be too late to do that when the
+/// poll is dropped, because a program can also stop awaiting a poll without dropping it. A stream
+/// does so whenever another branch of a `select!` wins. If that branch needs a lock which the
+/// suspended callback holds, neither of them would ever continue.
 #[derive(Default)]
 struct CallbackRunner {
     running: Option<RunningCallback>,
-    /// Whether the consumer's calls block their thread. They are never abandoned, and a task might need that very thread.
+    /// Whether the consumer's calls block their thread. They are never abandoned, and a task might
+    /// need that very thread.
     is_blocking: bool,
-    /// The runtime that has dropped a callback because it shut down. A thread may still be inside it, but it runs no more tasks.
+    /// The runtime that has dropped a callback because it shut down. A thread may still be inside
+    /// it, but it runs no more tasks.
     ended_runtime: Option<runtime::Id>,
 }
 
 impl CallbackRunner {
-    /// Waits for the running callback. Returns None if there is none, or if its runtime has ended: the event is then delivered again.
-    fn poll_outcome(&mut self, machine: &Machine, cx: &mut Context<'_>) -> Poll<Option<CallbackOutcome>> {
+    /// Waits for the running callback. Returns None if there is none, or if its runtime has ended:
+    /// the event is then delivered again.
+    fn poll_outcome(
+        &mut self,
+        machine: &Machine,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<CallbackOutcome>> {
         match self.running.take() {
             None => Poll::Ready(None),
             Some(RunningCallback::InPoll(callback)) => {
@@ -188,18 +208,22 @@ impl CallbackRunner {
                 self.running = Some(RunningCallback::InTask(task, runtime.id()));
                 self.poll_outcome(machine, cx)
             }
-            Some(RunningCallback::InTask(mut task, runtime)) => match Pin::new(&mut task).poll(cx) {
-                Poll::Pending => {
-                    self.running = Some(RunningCallback::InTask(task, runtime));
-                    Poll::Pending
+            Some(RunningCallback::InTask(mut task, runtime)) => {
+                match Pin::new(&mut task).poll(cx) {
+                    Poll::Pending => {
+                        self.running = Some(RunningCallback::InTask(task, runtime));
+                        Poll::Pending
+                    }
+                    Poll::Ready(Ok(outcome)) => Poll::Ready(Some(outcome)),
+                    Poll::Ready(Err(error)) if error.is_panic() => {
+                        std::panic::resume_unwind(error.into_panic())
+                    }
+                    Poll::Ready(Err(_)) => {
+                        self.ended_runtime = Some(runtime);
+                        Poll::Ready(None)
+                    }
                 }
-                Poll::Ready(Ok(outcome)) => Poll::Ready(Some(outcome)),
-                Poll::Ready(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-                Poll::Ready(Err(_)) => {
-                    self.ended_runtime = Some(runtime);
-                    Poll::Ready(None)
-                }
-            },
+            }
         }
     }
 
@@ -217,7 +241,8 @@ impl Drop for CallbackRunner {
     }
 }
 
-/// Tells the core how a callback has ended, even if it is dropped or panics. It does so at once, and not in the next poll.
+/// Tells the core how a callback has ended, even if it is dropped or panics. It does so at once,
+/// and not in the next poll.
 struct CallbackGuard<'a> {
     handle: &'a GroupHandle,
     result: Option<Result<()>>,
@@ -246,11 +271,14 @@ async fn call(
         RebalanceEvent::Lost(_) => SensorId::LostCallback,
     });
     let Some(listener) = listener else { return (event, true) };
-    let own_control =
-        GroupControl { handle: control.handle.begin_callback(control.clock.now()), ..control.clone() };
+    let own_control = GroupControl {
+        handle: control.handle.begin_callback(control.clock.now()),
+        ..control.clone()
+    };
     let mut guard = CallbackGuard { handle: &control.handle, result: None };
     let callback = async {
-        // Turn off tokio's cooperative scheduling, because a blocking consumer cannot yield to tokio.
+        // Turn off tokio's cooperative scheduling, because a blocking consumer cannot yield to
+        // tokio.
         tokio::task::unconstrained(listener.lock()).await.handle(&own_control, &event).await
     };
     let result = CALLBACK_HANDLE.scope(own_control.handle.clone(), callback).await;
@@ -264,7 +292,8 @@ async fn call(
 pub(super) struct Callbacks {
     listener: Option<SharedListener>,
     runner: CallbackRunner,
-    /// Set after a callback has failed: the time until which its error waits for the end of the rebalance.
+    /// Set after a callback has failed: the time until which its error waits for the end of the
+    /// rebalance.
     error_due_at: Option<Instant>,
 }
 
@@ -303,14 +332,16 @@ impl Callbacks {
         }
     }
 
-    /// Waits for the callback of a dropped poll. If a callback has failed, completes the rebalance and returns the error.
+    /// Waits for the callback of a dropped poll. If a callback has failed, completes the rebalance
+    /// and returns the error.
     pub(super) async fn check(&mut self, control: &GroupControl) -> Result<()> {
         self.finish(control).await;
         while let Some(until) = self.error_due_at
             && control.clock.now() < until
         {
             let next = poll_fn(|cx| control.handle.poll_rebalance(cx));
-            let Some(Some(event)) = control.handle.consumer().client().until(until, next).await else {
+            let Some(Some(event)) = control.handle.consumer().client().until(until, next).await
+            else {
                 break;
             };
             self.run(control, &event).await;

@@ -14,8 +14,9 @@ use crate::consumer::standalone::StreamedRecords;
 use crate::error::Result;
 
 /// A running poll, which returns the consumer when it completes.
-type PendingPoll<'a> =
-    Pin<Box<dyn Future<Output = (&'a mut GroupConsumer, Result<Option<ConsumerRecords>>)> + Send + 'a>>;
+type PendingPoll<'a> = Pin<
+    Box<dyn Future<Output = (&'a mut GroupConsumer, Result<Option<ConsumerRecords>>)> + Send + 'a>,
+>;
 
 enum StreamState<'a> {
     Reading(&'a mut GroupConsumer),
@@ -25,10 +26,12 @@ enum StreamState<'a> {
 
 /// The records of a [`GroupConsumer`] as a `Stream`, made by [`GroupConsumer::stream`].
 ///
-/// **With each request for a record, the records before it count as handled.** So `for_each_concurrent` and `buffered` would commit
-/// records whose work has not ended: [`GroupConsumer::stream`] says what to do instead.
+/// **With each request for a record, the records before it count as handled.** So
+/// `for_each_concurrent` and `buffered` would commit records whose work has not ended:
+/// [`GroupConsumer::stream`] says what to do instead.
 ///
-/// A [commit](super::GroupControl::commit) covers the records that the stream has returned. The stream continues after an error.
+/// A [commit](super::GroupControl::commit) covers the records that the stream has returned. The
+/// stream continues after an error.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct GroupStream<'a> {
     state: StreamState<'a>,
@@ -39,13 +42,17 @@ pub struct GroupStream<'a> {
 impl<'a> GroupStream<'a> {
     pub(super) fn new(consumer: &'a mut GroupConsumer) -> Self {
         Self {
-            records: StreamedRecords::new(consumer.control.handle.consumer(), consumer.control.clock.process),
+            records: StreamedRecords::new(
+                consumer.control.handle.consumer(),
+                consumer.control.clock.process,
+            ),
             handle: consumer.control.handle.clone(),
             state: StreamState::Reading(consumer),
         }
     }
 
-    /// Waits for the next record. None when the consumer was closed. If this future is dropped, no record is lost.
+    /// Waits for the next record. None when the consumer was closed. If this future is dropped, no
+    /// record is lost.
     ///
     /// # Errors
     /// Like [`GroupConsumer::poll`].

@@ -10,7 +10,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use milena_core::cluster::TopicPartition;
-use milena_core::consumer::share::{AcknowledgementMode, AcquireMode, ShareConfig, ShareEngine, ShareHandle};
+use milena_core::consumer::share::{
+    AcknowledgementMode, AcquireMode, ShareConfig, ShareEngine, ShareHandle,
+};
 use milena_core::metadata::{AuthenticationWatch, MetadataError};
 use milena_metrics::Metrics;
 pub use record::ShareRecord;
@@ -26,7 +28,8 @@ use crate::meters::Meter;
 /// How long a close in the background may take.
 const BACKGROUND_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Reads topics as a queue (KIP-932): many members get records of the same partition, and acknowledge each record. Needs Kafka 4.2.
+/// Reads topics as a queue (KIP-932): many members get records of the same partition, and
+/// acknowledge each record. Needs Kafka 4.2.
 ///
 /// ```no_run
 /// # async fn send_mail(text: &str) -> std::io::Result<()> { Ok(()) }
@@ -46,8 +49,9 @@ const BACKGROUND_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// # }
 /// ```
 ///
-/// A new group reads only new records, unless `share.auto.offset.reset` in the settings of the group says otherwise. Dropping the
-/// consumer closes it in the background. Without `async`, pass its futures to [`blocking::wait`](crate::blocking::wait).
+/// A new group reads only new records, unless `share.auto.offset.reset` in the settings of the
+/// group says otherwise. Dropping the consumer closes it in the background. Without `async`, pass
+/// its futures to [`blocking::wait`](crate::blocking::wait).
 #[derive(Debug)]
 pub struct ShareConsumer {
     control: Arc<ShareControl>,
@@ -83,8 +87,8 @@ impl Drop for RunningPoll<'_> {
 }
 
 impl ShareConsumer {
-    /// A builder with settings under Kafka's names. One of them is `group.id`. To configure the consumer in code, begin with
-    /// [`Consumer::builder`](crate::Consumer::builder).
+    /// A builder with settings under Kafka's names. One of them is `group.id`. To configure the
+    /// consumer in code, begin with [`Consumer::builder`](crate::Consumer::builder).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> ShareConsumerBuilder {
@@ -98,15 +102,20 @@ impl ShareConsumer {
     /// A name is empty. The subscription does not change.
     pub fn subscribe<T: AsRef<str>>(&mut self, topics: impl IntoIterator<Item = T>) -> Result<()> {
         self.control.clock.process.check()?;
-        let names: BTreeSet<Arc<str>> = topics.into_iter().map(|topic| topic.as_ref().into()).collect();
+        let names: BTreeSet<Arc<str>> =
+            topics.into_iter().map(|topic| topic.as_ref().into()).collect();
         if names.iter().any(|name| name.trim().is_empty()) {
-            return Err(Error::new(ErrorKind::Refused, "cannot subscribe: the name of a topic is empty"));
+            return Err(Error::new(
+                ErrorKind::Refused,
+                "cannot subscribe: the name of a topic is empty",
+            ));
         }
         self.control.handle.subscribe(names);
         Ok(())
     }
 
-    /// Leaves the group in the background. The records that polls have returned can still be acknowledged and committed.
+    /// Leaves the group in the background. The records that polls have returned can still be
+    /// acknowledged and committed.
     pub fn unsubscribe(&mut self) {
         if self.control.clock.process.is_forked() {
             return;
@@ -114,17 +123,19 @@ impl ShareConsumer {
         self.control.handle.subscribe(BTreeSet::new());
     }
 
-    /// Sends the acknowledgements of the last poll, and waits for the next records. Those of a partition are in order. Returns None when
-    /// the consumer was closed through its [control](Self::control).
+    /// Sends the acknowledgements of the last poll, and waits for the next records. Those of a
+    /// partition are in order. Returns None when the consumer was closed through its
+    /// [control](Self::control).
     ///
-    /// By default, it accepts the records of the last poll that are neither acknowledged nor [detached](ShareRecord::detach). It does
-    /// not wait for the result: failed acknowledgements are logged, and the next [`commit`](Self::commit) returns them.
+    /// By default, it accepts the records of the last poll that are neither acknowledged nor
+    /// [detached](ShareRecord::detach). It does not wait for the result: failed acknowledgements
+    /// are logged, and the next [`commit`](Self::commit) returns them.
     ///
     /// If this future is dropped, no record is lost.
     ///
     /// # Errors
-    /// A record of the last poll lacks its explicit acknowledgement, the group refuses the member, or a partition or a batch cannot be
-    /// read. The consumer stays usable.
+    /// A record of the last poll lacks its explicit acknowledgement, the group refuses the member,
+    /// or a partition or a batch cannot be read. The consumer stays usable.
     pub async fn poll(&mut self) -> Result<Option<Vec<ShareRecord>>> {
         self.control.clock.process.check()?;
         let ShareControl { handle, clock } = &*self.control;
@@ -135,30 +146,36 @@ impl ShareConsumer {
         handle.begin_poll(clock.now())?;
         let polled = poll_fn(|cx| match handle.poll_records(cx, clock.now()) {
             Poll::Ready(outcome) => Poll::Ready(outcome.transpose()),
-            Poll::Pending => authentication.poll_failure(cx).map(|failure| Err(Error::from(failure))),
+            Poll::Pending => {
+                authentication.poll_failure(cx).map(|failure| Err(Error::from(failure)))
+            }
         });
         let Some(records) = polled.await? else {
             let view = metadata.view();
             let fatal = view.fatal.clone().map(MetadataError::Fatal);
             return fatal.map_or(Ok(None), |fatal| Err(Error::of_metadata(&fatal, &view)));
         };
-        Ok(Some(records.into_iter().map(|record| ShareRecord::new(record, &self.control)).collect()))
+        Ok(Some(
+            records.into_iter().map(|record| ShareRecord::new(record, &self.control)).collect(),
+        ))
     }
 
-    /// Sends the acknowledgements like [`poll`](Self::poll), and waits until the brokers have stored all of them. It retries until the
-    /// locks end.
+    /// Sends the acknowledgements like [`poll`](Self::poll), and waits until the brokers have
+    /// stored all of them. It retries until the locks end.
     ///
-    /// If this future is dropped, the acknowledgements are still sent, and the next commit has their result.
+    /// If this future is dropped, the acknowledgements are still sent, and the next commit has
+    /// their result.
     ///
     /// # Errors
-    /// [`ErrorKind::CommitFailed`] if an acknowledgement since the last commit has failed, so that its record may be delivered again. The
-    /// consumer stays usable.
+    /// [`ErrorKind::CommitFailed`] if an acknowledgement since the last commit has failed, so that
+    /// its record may be delivered again. The consumer stays usable.
     pub async fn commit(&mut self) -> Result<()> {
         self.control.clock.process.check()?;
         first_error(self.commit_per_partition().await)
     }
 
-    /// Like [`commit`](Self::commit), with a result for each partition that has had acknowledgements since the last commit.
+    /// Like [`commit`](Self::commit), with a result for each partition that has had
+    /// acknowledgements since the last commit.
     #[must_use = "acknowledgements may have failed"]
     pub async fn commit_per_partition(
         &mut self,
@@ -175,7 +192,9 @@ impl ShareConsumer {
         self.acknowledgement_results().await
     }
 
-    async fn acknowledgement_results(&self) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
+    async fn acknowledgement_results(
+        &self,
+    ) -> BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>> {
         let results = poll_fn(|cx| self.control.handle.poll_commit(cx)).await;
         let results = results.into_iter().map(|(partition, result)| {
             let result = result.map_err(|failed| AcknowledgementFailure {
@@ -199,13 +218,17 @@ impl ShareConsumer {
 
     /// Returns the metadata of the cluster that this consumer has.
     pub fn metadata(&self) -> MetadataWatch {
-        MetadataWatch::new(self.control.handle.client().metadata().clone(), Arc::clone(&self.control.clock))
+        MetadataWatch::new(
+            self.control.handle.client().metadata().clone(),
+            Arc::clone(&self.control.clock),
+        )
     }
 
-    /// Sends the acknowledgements, releases all other records, and leaves the group. Takes at most `timeout`.
+    /// Sends the acknowledgements, releases all other records, and leaves the group. Takes at most
+    /// `timeout`.
     ///
-    /// It accepts no record implicitly: call [`commit`](Self::commit) first for that. If this future is dropped, the close continues in
-    /// the background.
+    /// It accepts no record implicitly: call [`commit`](Self::commit) first for that. If this
+    /// future is dropped, the close continues in the background.
     ///
     /// # Errors
     /// Like [`commit`](Self::commit).
@@ -217,7 +240,9 @@ impl ShareConsumer {
     }
 }
 
-fn first_error(results: BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>>) -> Result<()> {
+fn first_error(
+    results: BTreeMap<TopicPartition, Result<(), AcknowledgementFailure>>,
+) -> Result<()> {
     results.into_values().try_for_each(|result| result.map_err(|failure| failure.error))
 }
 
@@ -258,7 +283,8 @@ impl ConsumerBuilder {
     /// If the settings so far contain a different `group.id`, `build` fails.
     pub fn share_group(self, id: impl AsRef<str>) -> ShareConsumerBuilder {
         let id = id.as_ref();
-        let of_group = |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
+        let of_group =
+            |consumer| ShareConfig { group_id: id.to_owned(), consumer, ..Default::default() };
         let mut settings = self.settings.map(of_group);
         self.group_settings.apply_to(&mut settings);
         if settings.config.group_id != id {
@@ -269,21 +295,24 @@ impl ConsumerBuilder {
 }
 
 impl ShareConsumerBuilder {
-    /// Sets a setting by its Kafka name, such as `max.poll.records`. [`build`](Self::build) returns the first error.
+    /// Sets a setting by its Kafka name, such as `max.poll.records`. [`build`](Self::build) returns
+    /// the first error.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.settings.set(key, value);
         self
     }
 
-    /// What happens to records without an acknowledgement (share.acknowledgement.mode; by default the next poll accepts them).
+    /// What happens to records without an acknowledgement (share.acknowledgement.mode; by default
+    /// the next poll accepts them).
     #[must_use]
     pub fn acknowledgement_mode(mut self, mode: AcknowledgementMode) -> Self {
         self.settings.config.acknowledgement_mode = mode;
         self
     }
 
-    /// Whether max.poll.records is a strict limit (share.acquire.mode; by default a poll returns whole batches).
+    /// Whether max.poll.records is a strict limit (share.acquire.mode; by default a poll returns
+    /// whole batches).
     #[must_use]
     pub fn acquire_mode(mut self, mode: AcquireMode) -> Self {
         self.settings.config.acquire_mode = mode;
@@ -301,7 +330,8 @@ impl ShareConsumerBuilder {
         let (engine, handle) = ShareEngine::new(&config, clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.consumer.max_response_size();
-        let driver = driver::spawn("milena-share", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+        let driver =
+            driver::spawn("milena-share", engine, signal, Arc::clone(&clock), channels, max_frame)?;
         Ok(ShareConsumer { control: Arc::new(ShareControl { handle, clock }), driver })
     }
 }

@@ -12,9 +12,11 @@ use super::ShareControl;
 use crate::consumer::records::ConsumerRecord;
 use crate::error::Result;
 
-/// A record that the leader of its partition has locked for this member. It has all fields of a [`ConsumerRecord`].
+/// A record that the leader of its partition has locked for this member. It has all fields of a
+/// [`ConsumerRecord`].
 ///
-/// The next poll, commit or close sends its acknowledgement. Until then, a later acknowledgement replaces an earlier one.
+/// The next poll, commit or close sends its acknowledgement. Until then, a later acknowledgement
+/// replaces an earlier one.
 pub struct ShareRecord {
     /// 1 for the first delivery. After a change of the leader, it can be too low.
     pub delivery_count: i16,
@@ -53,24 +55,26 @@ impl ShareRecord {
         self.acknowledge(AcknowledgeType::Accept);
     }
 
-    /// Gives the record back. Any member can get it again, until the group's share.delivery.count.limit.
+    /// Gives the record back. Any member can get it again, until the group's
+    /// share.delivery.count.limit.
     pub fn release(&self) {
         self.acknowledge(AcknowledgeType::Release);
     }
 
-    /// Gives the record up. It is never delivered again, and goes to the group's dead-letter queue if there is one.
+    /// Gives the record up. It is never delivered again, and goes to the group's dead-letter queue
+    /// if there is one.
     pub fn reject(&self) {
         self.acknowledge(AcknowledgeType::Reject);
     }
 
-    /// Renews the record's acquisition lock (KIP-1222). Unless the record is detached, a later poll returns it again, with the same
-    /// delivery count.
+    /// Renews the record's acquisition lock (KIP-1222). Unless the record is detached, a later poll
+    /// returns it again, with the same delivery count.
     pub fn renew(&self) {
         self.acknowledge(AcknowledgeType::Renew);
     }
 
-    /// Keeps renewing the lock in the background, until the record is acknowledged or the lock's deadline is at least `limit` after this
-    /// call.
+    /// Keeps renewing the lock in the background, until the record is acknowledged or the lock's
+    /// deadline is at least `limit` after this call.
     pub fn keep_locked(&self, limit: Duration) {
         if self.control.clock.process.is_forked() {
             return;
@@ -80,7 +84,8 @@ impl ShareRecord {
 
     /// Makes the record independent of polls and commits, so that another task can handle it.
     ///
-    /// Its first acknowledgement is then sent at once. If the record is dropped without one, it is released.
+    /// Its first acknowledgement is then sent at once. If the record is dropped without one, it is
+    /// released.
     #[must_use = "dropping a detached record releases it"]
     pub fn detach(mut self) -> Self {
         if self.control.clock.process.is_forked() {
@@ -90,12 +95,14 @@ impl ShareRecord {
         self
     }
 
-    /// Returns the time at which the lock expires. The broker's lock never expires earlier, unless it is [lost](Self::is_lost).
+    /// Returns the time at which the lock expires. The broker's lock never expires earlier, unless
+    /// it is [lost](Self::is_lost).
     pub fn lock_deadline(&self) -> Instant {
         self.control.clock.to_std(self.locked.deadline())
     }
 
-    /// Whether the lock has ended, or was lost with the connection or the leader. Another member may have the record now.
+    /// Whether the lock has ended, or was lost with the connection or the leader. Another member
+    /// may have the record now.
     pub fn is_lost(&self) -> bool {
         if self.control.clock.process.is_forked() {
             return true;
@@ -103,10 +110,12 @@ impl ShareRecord {
         self.locked.is_lost(self.control.clock.now())
     }
 
-    /// Converts the value with `parse`, for example `serde_json::from_slice`. A null value is empty.
+    /// Converts the value with `parse`, for example `serde_json::from_slice`. A null value is
+    /// empty.
     ///
     /// # Errors
-    /// The error of `parse`, with topic, partition and offset. The record is then released, unless you acknowledge it.
+    /// The error of `parse`, with topic, partition and offset. The record is then released, unless
+    /// you acknowledge it.
     pub fn parse_value<'a, T, E: fmt::Display>(
         &'a self,
         parse: impl FnOnce(&'a [u8]) -> Result<T, E>,
@@ -136,7 +145,8 @@ impl ShareRecord {
         }
     }
 
-    /// Notes that the record could not be read, so that the next poll releases it instead of accepting it.
+    /// Notes that the record could not be read, so that the next poll releases it instead of
+    /// accepting it.
     #[doc(hidden)]
     pub fn release_by_default(&self) {
         if !self.control.clock.process.is_forked() {

@@ -17,7 +17,8 @@ use crate::error::{Error, Result};
 use crate::metadata::unless_refused;
 use crate::meters::Meter;
 
-/// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method waits.
+/// Changes how a [`Consumer`](super::Consumer) reads its partitions, from any thread. No method
+/// waits.
 #[derive(Clone, Debug)]
 pub struct ConsumerControl {
     pub(crate) handle: ConsumerHandle,
@@ -27,7 +28,8 @@ pub struct ConsumerControl {
 }
 
 impl ConsumerControl {
-    /// Stops returning records of a partition until it is [resumed](Self::resume). Keeps its position.
+    /// Stops returning records of a partition until it is [resumed](Self::resume). Keeps its
+    /// position.
     ///
     /// # Errors
     /// The partition is not assigned.
@@ -63,8 +65,8 @@ impl ConsumerControl {
         assigned(partition, self.handle.seek(partition, start))
     }
 
-    /// Returns the offset of the next record that [`poll`](super::Consumer::poll) will return. None if the partition is not
-    /// assigned, or its start offset is not known yet.
+    /// Returns the offset of the next record that [`poll`](super::Consumer::poll) will return. None
+    /// if the partition is not assigned, or its start offset is not known yet.
     pub fn position(&self, partition: &TopicPartition) -> Option<i64> {
         if self.clock.process.is_forked() {
             return None;
@@ -72,8 +74,8 @@ impl ConsumerControl {
         self.handle.position(partition)
     }
 
-    /// Returns the distance from the [position](Self::position) to the end of the partition at the last fetch. None before the
-    /// first fetch.
+    /// Returns the distance from the [position](Self::position) to the end of the partition at the
+    /// last fetch. None before the first fetch.
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         if self.clock.process.is_forked() {
             return None;
@@ -100,7 +102,11 @@ impl ConsumerControl {
 }
 
 fn assigned(partition: &TopicPartition, is_assigned: bool) -> Result<()> {
-    if is_assigned { Ok(()) } else { Err(Error::misuse(partition, "the partition is not assigned")) }
+    if is_assigned {
+        Ok(())
+    } else {
+        Err(Error::misuse(partition, "the partition is not assigned"))
+    }
 }
 
 impl ConsumerControl {
@@ -116,10 +122,13 @@ impl ConsumerControl {
             let view = metadata.view_full();
             if let Poll::Ready(outcome) = outcome {
                 outcome.map_err(|error| Error::of_metadata(&error, &view))?;
-                return Ok(view.cluster.topic(topic).map_or_else(Vec::new, |topic| topic.partitions.clone()));
+                return Ok(view
+                    .cluster
+                    .topic(topic)
+                    .map_or_else(Vec::new, |topic| topic.partitions.clone()));
             }
-            // Like Kafka's consumer, this one does not wait for a topic that does not exist. But a response from before
-            // this call may be outdated.
+            // Like Kafka's consumer, this one does not wait for a topic that does not exist. But a
+            // response from before this call may be outdated.
             let error = view.topic_errors.get(topic).filter(|_| view.version > known);
             if let Some(&code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = error {
                 let topic = topic.into();
@@ -135,13 +144,16 @@ impl ConsumerControl {
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         self.clock.process.check()?;
         let starts: BTreeMap<_, _> = starts.into_iter().collect();
-        if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed) {
+        if let Some((partition, _)) = starts.iter().find(|(_, start)| **start == StartAt::Committed)
+        {
             return Err(Error::misuse(
                 partition,
                 "partition leaders do not store committed offsets: call `GroupControl::committed`",
             ));
         }
-        let found = self.wait_for(self.handle.find_offsets(starts, self.clock.now() + self.timeout)).await?;
+        let found = self
+            .wait_for(self.handle.find_offsets(starts, self.clock.now() + self.timeout))
+            .await?;
         Ok(found.into_iter().map(|(partition, found)| (partition, found.offset)).collect())
     }
 

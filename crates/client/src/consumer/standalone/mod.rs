@@ -57,8 +57,8 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as `host:port,host:port`, or a
-    /// [`ClientConfig`].
+    /// Returns a builder with Kafka's defaults. `cluster` is a list of addresses, such as
+    /// `host:port,host:port`, or a [`ClientConfig`].
     pub fn builder(cluster: impl Into<ClientConfig>) -> ConsumerBuilder {
         ConsumerBuilder::new(cluster.into())
     }
@@ -66,8 +66,8 @@ impl Consumer {
     /// Returns a builder with settings by their Kafka names, such as those of a [properties
     /// file](crate::properties::read).
     ///
-    /// They may include the settings of a group, if you then call [`group`](ConsumerBuilder::group) or
-    /// [`share_group`](ConsumerBuilder::share_group).
+    /// They may include the settings of a group, if you then call [`group`](ConsumerBuilder::group)
+    /// or [`share_group`](ConsumerBuilder::share_group).
     pub fn from_properties<K: AsRef<str>, V: AsRef<str>>(
         properties: impl IntoIterator<Item = (K, V)>,
     ) -> ConsumerBuilder {
@@ -75,12 +75,16 @@ impl Consumer {
         crate::properties::set_all(builder, properties, ConsumerBuilder::set)
     }
 
-    /// Replaces the assigned partitions. A partition that stays with the same start keeps its position, its pause and its fetched
-    /// records. To read it again, or to continue after its error, [seek](ConsumerControl::seek).
+    /// Replaces the assigned partitions. A partition that stays with the same start keeps its
+    /// position, its pause and its fetched records. To read it again, or to continue after its
+    /// error, [seek](ConsumerControl::seek).
     ///
     /// # Errors
     /// A partition or an offset is negative. The assignment does not change.
-    pub fn assign(&mut self, partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>) -> Result<()> {
+    pub fn assign(
+        &mut self,
+        partitions: impl IntoIterator<Item = (TopicPartition, StartAt)>,
+    ) -> Result<()> {
         self.control.clock.process.check()?;
         let starts: BTreeMap<_, _> = partitions.into_iter().collect();
         starts.iter().try_for_each(|(partition, start)| check_start(partition, *start, false))?;
@@ -88,19 +92,23 @@ impl Consumer {
         Ok(())
     }
 
-    /// Waits for the next records of any partition. Returns None when the consumer was closed through its
-    /// [control](Self::control).
+    /// Waits for the next records of any partition. Returns None when the consumer was closed
+    /// through its [control](Self::control).
     ///
-    /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the reason.
+    /// While no broker can be reached, or a topic does not exist, it continues to wait and logs the
+    /// reason.
     ///
-    /// Each call returns up to max.poll.records records from a single partition, in order. The list is empty if only transaction markers
-    /// were fetched. If this future is dropped, no record is lost: the next call returns it.
+    /// Each call returns up to max.poll.records records from a single partition, in order. The list
+    /// is empty if only transaction markers were fetched. If this future is dropped, no record is
+    /// lost: the next call returns it.
     ///
     /// # Errors
-    /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other partitions, and
-    /// [seek](ConsumerControl::seek) to continue with this one. After [`ErrorKind::NotAuthorized`] it continues by itself once it has the
-    /// permission. It is also an error if there is no partition to read. If no broker accepts the login, the error is
-    /// [`ErrorKind::NotAuthenticated`]. A consumer that has logged in before first keeps trying for two minutes.
+    /// A partition cannot be read; [`Error::partition`] names it. Call `poll` again for the other
+    /// partitions, and [seek](ConsumerControl::seek) to continue with this one. After
+    /// [`ErrorKind::NotAuthorized`] it continues by itself once it has the permission. It is also
+    /// an error if there is no partition to read. If no broker accepts the login, the error is
+    /// [`ErrorKind::NotAuthenticated`]. A consumer that has logged in before first keeps trying for
+    /// two minutes.
     pub async fn poll(&mut self) -> Result<Option<ConsumerRecords>> {
         let poll = RunningPoll(self);
         poll_fn(|cx| poll.0.poll_records(cx)).await
@@ -137,20 +145,22 @@ impl Consumer {
         if view.closed {
             return Ok(None);
         }
-        let text = "the consumer has no partition to read: assign some, or seek in those that have failed";
+        let text =
+            "the consumer has no partition to read: assign some, or seek in those that have failed";
         Err(Error::new(ErrorKind::Refused, text))
     }
 
-    /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through its
-    /// [control](Self::control).
+    /// Returns the records one by one, as a `Stream`. It ends when the consumer is closed through
+    /// its [control](Self::control).
     ///
-    /// Dropping the stream loses no records: the next poll returns those that the stream has not returned.
+    /// Dropping the stream loses no records: the next poll returns those that the stream has not
+    /// returned.
     pub fn stream(&mut self) -> ConsumerStream<'_> {
         ConsumerStream::new(self)
     }
 
-    /// Returns a handle that can pause, seek and close this consumer from other tasks, and while a stream
-    /// borrows it.
+    /// Returns a handle that can pause, seek and close this consumer from other tasks, and while a
+    /// stream borrows it.
     pub fn control(&self) -> ConsumerControl {
         self.control.clone()
     }
@@ -168,13 +178,14 @@ impl Consumer {
     /// Returns the partitions of a topic, sorted by id. Dropping the future has no effect.
     ///
     /// # Errors
-    /// There is no such topic ([`ErrorKind::UnknownTopic`]), or no broker answers within default.api.timeout.ms.
+    /// There is no such topic ([`ErrorKind::UnknownTopic`]), or no broker answers within
+    /// default.api.timeout.ms.
     pub async fn partitions_for(&self, topic: &str) -> Result<Vec<PartitionInfo>> {
         self.control.partitions_for(topic).await
     }
 
-    /// Returns the offsets for these starts, for example the ends of partitions, or their first records of a day. Sends all
-    /// requests at the same time. Dropping the future has no effect.
+    /// Returns the offsets for these starts, for example the ends of partitions, or their first
+    /// records of a day. Sends all requests at the same time. Dropping the future has no effect.
     ///
     /// ```no_run
     /// # async fn run(consumer: milena::Consumer) -> milena::Result<()> {
@@ -197,8 +208,9 @@ impl Consumer {
         self.control.offsets_for(starts).await
     }
 
-    /// Returns the first record of each partition with this timestamp or a later one, in milliseconds since the Unix epoch.
-    /// Partitions without such a record are not in the map. Dropping the future has no effect.
+    /// Returns the first record of each partition with this timestamp or a later one, in
+    /// milliseconds since the Unix epoch. Partitions without such a record are not in the map.
+    /// Dropping the future has no effect.
     ///
     /// # Errors
     /// A timestamp is negative, or like [`offsets_for`](Self::offsets_for).
@@ -209,14 +221,19 @@ impl Consumer {
         self.control.offsets_for_times(times).await
     }
 
-    /// Returns the last record of a partition, even if transaction markers or aborted records follow it. None if it has no record.
+    /// Returns the last record of a partition, even if transaction markers or aborted records
+    /// follow it. None if it has no record.
     ///
     /// The search replaces the assignment, even if this future is dropped.
     ///
     /// # Errors
-    /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll). [`ErrorKind::Timeout`] if the search has not advanced for
-    /// default.api.timeout.ms, for example because the log was truncated meanwhile.
-    pub async fn last_record(&mut self, partition: &TopicPartition) -> Result<Option<ConsumerRecord>> {
+    /// Like [`offsets_for`](Self::offsets_for) and [`poll`](Self::poll). [`ErrorKind::Timeout`] if
+    /// the search has not advanced for default.api.timeout.ms, for example because the log was
+    /// truncated meanwhile.
+    pub async fn last_record(
+        &mut self,
+        partition: &TopicPartition,
+    ) -> Result<Option<ConsumerRecord>> {
         let first = self.offsets_for([(partition.clone(), StartAt::Beginning)]).await?[partition];
         let mut end = self.offsets_for([(partition.clone(), StartAt::End)]).await?[partition];
         let (mut last, mut window) = (None, 2_i64);
@@ -234,21 +251,27 @@ impl Consumer {
         self.assign([]).map(|()| last)
     }
 
-    /// Polls for records that the log had before `end`. It may have lost them since, so the wait has a timeout.
-    async fn poll_before(&mut self, partition: &TopicPartition, end: i64) -> Result<Option<ConsumerRecords>> {
+    /// Polls for records that the log had before `end`. It may have lost them since, so the wait
+    /// has a timeout.
+    async fn poll_before(
+        &mut self,
+        partition: &TopicPartition,
+        end: i64,
+    ) -> Result<Option<ConsumerRecords>> {
         let (client, timeout) = (self.control.handle.client().clone(), self.control.timeout);
         client.until(self.control.clock.now() + timeout, self.poll()).await.unwrap_or_else(|| {
             let text = format!(
-                "{partition}: the records before offset {end} have not arrived within `default.api.timeout.ms` ({} ms): the leader \
-                 cannot be reached, or it has removed them",
+                "{partition}: the records before offset {end} have not arrived within \
+                 `default.api.timeout.ms` ({} ms): the leader cannot be reached, or it has \
+                 removed them",
                 timeout.as_millis()
             );
             Err(Error::new(ErrorKind::Timeout, text))
         })
     }
 
-    /// Closes the consumer, and waits until its connections are closed. If this future is dropped, the consumer closes in
-    /// the background.
+    /// Closes the consumer, and waits until its connections are closed. If this future is dropped,
+    /// the consumer closes in the background.
     pub async fn close(self) {
         if self.control.clock.process.is_forked() {
             return;
@@ -273,19 +296,27 @@ impl Drop for Consumer {
     }
 }
 
-pub(crate) fn check_start(partition: &TopicPartition, start: StartAt, has_group: bool) -> Result<()> {
+pub(crate) fn check_start(
+    partition: &TopicPartition,
+    start: StartAt,
+    has_group: bool,
+) -> Result<()> {
     let what = match start {
         _ if partition.partition < 0 => "the partition is negative".to_owned(),
         StartAt::Offset(offset) if offset < 0 => format!("the offset {offset} is negative"),
-        StartAt::Committed if !has_group => "only a consumer with a group has committed offsets".to_owned(),
+        StartAt::Committed if !has_group => {
+            "only a consumer with a group has committed offsets".to_owned()
+        }
         _ => return Ok(()),
     };
     Err(Error::misuse(partition, &what))
 }
 
-/// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with [`set`](Self::set).
+/// Collects the settings of a [`Consumer`]: by methods, or by their Kafka names with
+/// [`set`](Self::set).
 ///
-/// `C` is the type of the consumer: this one, or that of [`milena::blocking`](crate::blocking::Consumer).
+/// `C` is the type of the consumer: this one, or that of
+/// [`milena::blocking`](crate::blocking::Consumer).
 ///
 /// ```no_run
 /// # async fn run() -> milena::Result<()> {
@@ -308,13 +339,16 @@ pub struct ConsumerBuilder<C = Consumer> {
 
 impl<C: From<Consumer>> ConsumerBuilder<C> {
     pub(crate) fn new(cluster: ClientConfig) -> Self {
-        let settings = cluster.into_settings(|client| ConsumerConfig { client, ..Default::default() });
+        let settings =
+            cluster.into_settings(|client| ConsumerConfig { client, ..Default::default() });
         Self { settings, group_settings: DeferredGroupSettings::default(), consumer: PhantomData }
     }
 
-    /// Sets a setting by its Kafka name, such as `fetch.min.bytes`. [`build`](Self::build) returns the first error.
+    /// Sets a setting by its Kafka name, such as `fetch.min.bytes`. [`build`](Self::build) returns
+    /// the first error.
     ///
-    /// A setting of a group, such as `session.timeout.ms`, is an error only if the consumer is built without a group.
+    /// A setting of a group, such as `session.timeout.ms`, is an error only if the consumer is
+    /// built without a group.
     #[must_use]
     pub fn set(mut self, key: &str, value: &str) -> Self {
         if !self.group_settings.try_defer(key, value) {
@@ -323,14 +357,16 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
         self
     }
 
-    /// Where to continue when a position is not in the log (auto.offset.reset). By default that is an error.
+    /// Where to continue when a position is not in the log (auto.offset.reset). By default that is
+    /// an error.
     #[must_use]
     pub fn auto_offset_reset(mut self, reset: OffsetReset) -> Self {
         self.settings.config.offset_reset = Some(reset);
         self
     }
 
-    /// Whether to return records of open and aborted transactions (isolation.level; by default they are returned).
+    /// Whether to return records of open and aborted transactions (isolation.level; by default they
+    /// are returned).
     #[must_use]
     pub fn isolation_level(mut self, level: IsolationLevel) -> Self {
         self.settings.config.isolation_level = level;
@@ -347,7 +383,8 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
     /// Starts the consumer, without partitions. It connects later.
     ///
     /// # Errors
-    /// A setting is invalid or needs a group, the bootstrap list is empty, or the system cannot start a thread.
+    /// A setting is invalid or needs a group, the bootstrap list is empty, or the system cannot
+    /// start a thread.
     pub fn build(mut self) -> Result<C> {
         self.group_settings.apply_to(&mut self.settings);
         let (config, channels) = self.settings.finish()?;
@@ -357,8 +394,14 @@ impl<C: From<Consumer>> ConsumerBuilder<C> {
             ConsumerEngine::new(&config, clock.wall(), clock.machine.random_seed(), clock.now());
         let signal = Arc::clone(handle.client().signal());
         let max_frame = config.max_response_size();
-        let driver =
-            driver::spawn("milena-consumer", engine, signal, Arc::clone(&clock), channels, max_frame)?;
+        let driver = driver::spawn(
+            "milena-consumer",
+            engine,
+            signal,
+            Arc::clone(&clock),
+            channels,
+            max_frame,
+        )?;
         let authentication = AuthenticationWatch::new(handle.metadata());
         let control = ConsumerControl { handle, clock, timeout: config.api_timeout };
         Ok(Consumer { control, driver, authentication, is_polling: false }.into())
@@ -374,7 +417,8 @@ mod tests {
         let mut consumer = Consumer::builder("127.0.0.1:1").build()?;
         let error = consumer.poll().await.expect_err("no partition is assigned");
         assert!(error.to_string().contains("assign some"), "{error}");
-        let error = consumer.control().pause(&TopicPartition::new("t", 0)).expect_err("not assigned");
+        let error =
+            consumer.control().pause(&TopicPartition::new("t", 0)).expect_err("not assigned");
         assert_eq!((error.topic(), error.partition()), (Some("t"), Some(0)));
         for (partition, start) in [(-1, StartAt::End), (0, StartAt::Offset(-1))] {
             consumer.assign([(TopicPartition::new("t", partition), start)]).expect_err("negative");

@@ -30,7 +30,8 @@ impl<'a> ConsumerStream<'a> {
         }
     }
 
-    /// Waits for the next record. None when the consumer was closed. If this future is dropped, no record is lost.
+    /// Waits for the next record. None when the consumer was closed. If this future is dropped, no
+    /// record is lost.
     ///
     /// # Errors
     /// Like [`Consumer::poll`].
@@ -56,7 +57,8 @@ impl Stream for ConsumerStream<'_> {
     }
 }
 
-/// The records of a stream's last poll. The consumer's position moves with each one that is returned.
+/// The records of a stream's last poll. The consumer's position moves with each one that is
+/// returned.
 #[derive(Debug)]
 pub(crate) struct StreamedRecords {
     handle: ConsumerHandle,
@@ -76,7 +78,8 @@ impl StreamedRecords {
         self.current = Some((records, Cursor::default()));
     }
 
-    /// Returns the next record. None at the end, and after a seek, a pause or a revocation of the partition.
+    /// Returns the next record. None at the end, and after a seek, a pause or a revocation of the
+    /// partition.
     pub(crate) fn next(&mut self) -> Option<Result<ConsumerRecord>> {
         if self.process.is_forked() {
             return None;

@@ -1,4 +1,5 @@
-//! What groups and transactions need: a coordinator that can write to its internal topic, and that accepts the client's settings.
+//! What groups and transactions need: a coordinator that can write to its internal topic, and that
+//! accepts the client's settings.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,8 @@ use crate::doctor::broker_details::{
 use crate::doctor::findings::counted;
 use crate::doctor::report::{FindingCode, Severity};
 
-/// The topic in which coordinators keep their state, and the broker settings with which the first client's request creates it.
+/// The topic in which coordinators keep their state, and the broker settings with which the first
+/// client's request creates it.
 struct InternalTopic {
     name: &'static str,
     users: &'static str,
@@ -54,10 +56,15 @@ impl<'a> Diagnosis<'a> {
     /// Checks the settings that keep a client from starting, whatever the cluster does.
     pub(super) fn check_own_settings(&mut self) {
         let clients = &self.setup.clients;
-        let member = |id: &String| GroupConfig { group_id: id.clone(), ..clients.member.clone() }.validate();
+        let member =
+            |id: &String| GroupConfig { group_id: id.clone(), ..clients.member.clone() }.validate();
         let may_produce = self.setup.may_have_producer();
-        let outcomes =
-            self.setup.groups.iter().map(member).chain(may_produce.then(|| clients.producer.validate()));
+        let outcomes = self
+            .setup
+            .groups
+            .iter()
+            .map(member)
+            .chain(may_produce.then(|| clients.producer.validate()));
         for error in Vec::from_iter(outcomes.filter_map(Result::err)) {
             self.add_final_fault(FindingCode::SettingRefused, error.to_string(), String::new());
         }
@@ -72,9 +79,10 @@ impl<'a> Diagnosis<'a> {
             self.check_transactional_id(id);
         }
         // These clients do not need the topic, but the next application probably does.
-        for (topic, is_used) in
-            [(&GROUPS, !setup.groups.is_empty()), (&TRANSACTIONS, setup.transactional_id().is_some())]
-        {
+        for (topic, is_used) in [
+            (&GROUPS, !setup.groups.is_empty()),
+            (&TRANSACTIONS, setup.transactional_id().is_some()),
+        ] {
             if !is_used
                 && self.is_missing(topic)
                 && let Ok(Some(obstacle)) = self.creation_obstacle(topic)
@@ -104,9 +112,11 @@ impl<'a> Diagnosis<'a> {
         details.settings.as_ref().map_err(Clone::clone)
     }
 
-    /// Returns why the internal topic cannot be created, or would accept no writes. The error is the reason why that is unknown.
+    /// Returns why the internal topic cannot be created, or would accept no writes. The error is
+    /// the reason why that is unknown.
     ///
-    /// A client asks one broker after another for its coordinator, so one broker with suitable settings is enough.
+    /// A client asks one broker after another for its coordinator, so one broker with suitable
+    /// settings is enough.
     fn creation_obstacle(&self, topic: &InternalTopic) -> Result<Option<String>, String> {
         let live = self.brokers.len();
         let registered = self.details().and_then(|details| details.registered_brokers);
@@ -115,9 +125,11 @@ impl<'a> Diagnosis<'a> {
             .iter()
             .flat_map(|member| member.view.topics.values())
             .flat_map(|topic| topic.partitions.values());
-        // A KRaft controller also places replicas on brokers that are down. Before Kafka 4.0, only their replicas reveal those brokers.
-        let known =
-            BTreeSet::from_iter(partitions.flat_map(|partition| &partition.replicas).chain(&self.brokers));
+        // A KRaft controller also places replicas on brokers that are down. Before Kafka 4.0, only
+        // their replicas reveal those brokers.
+        let known = BTreeSet::from_iter(
+            partitions.flat_map(|partition| &partition.replicas).chain(&self.brokers),
+        );
         let mut obstacle = Err(NOT_ASKED.to_owned());
         for id in self.broker_details.keys() {
             let settings = self.settings_of(Some(*id))?;
@@ -127,13 +139,16 @@ impl<'a> Diagnosis<'a> {
             let min_isr = settings.get(topic.min_isr).unwrap_or(1);
             let setting = format!("{}={factor}", topic.replication_factor);
             if factor > registered.unwrap_or(known.len()) {
-                obstacle = Ok(Some(format!("{setting}, but the cluster has {}", counted(live, "broker"))));
+                obstacle =
+                    Ok(Some(format!("{setting}, but the cluster has {}", counted(live, "broker"))));
             } else if factor > live && registered.is_none() {
                 return Err(format!("{setting} needs brokers that are down"));
             } else if factor.min(live) < self.required_in_sync(min_isr, factor) {
                 let in_sync = counted(factor.min(live), "replica");
-                obstacle =
-                    Ok(Some(format!("{}={min_isr}, but it would have {in_sync} in sync", topic.min_isr)));
+                obstacle = Ok(Some(format!(
+                    "{}={min_isr}, but it would have {in_sync} in sync",
+                    topic.min_isr
+                )));
             } else {
                 return Ok(None);
             }
@@ -141,7 +156,8 @@ impl<'a> Diagnosis<'a> {
         obstacle
     }
 
-    /// Finds the coordinator of `id` among the responses of all brokers, and checks that it can write. `owner` describes the id.
+    /// Finds the coordinator of `id` among the responses of all brokers, and checks that it can
+    /// write. `owner` describes the id.
     fn find_coordinator<T>(
         &mut self,
         topic: &InternalTopic,
@@ -160,7 +176,9 @@ impl<'a> Diagnosis<'a> {
         let (mut found, mut loading, mut unknown) = (None, None, None);
         for broker in &self.brokers {
             match self.broker_details.get(broker).and_then(|details| response_of(details)) {
-                Some(Coordination::Coordinator(state)) => found = Some(Lookup::Found(*broker, state)),
+                Some(Coordination::Coordinator(state)) => {
+                    found = Some(Lookup::Found(*broker, state))
+                }
                 Some(Coordination::Loading) => loading = Some(*broker),
                 Some(Coordination::NotCoordinator) => {}
                 Some(Coordination::Denied) => return Lookup::Failed,
@@ -169,29 +187,41 @@ impl<'a> Diagnosis<'a> {
             }
         }
         let is_visible = self.internal_topics.contains_key(topic.name);
-        let problem = match (self.coordinator_partition_problem(topic, id), &found, loading, unknown) {
+        let problem = match (
+            self.coordinator_partition_problem(topic, id),
+            &found,
+            loading,
+            unknown,
+        ) {
             (Some(problem), ..) => problem,
             (None, Some(_), ..) => {
                 if !self.details().is_some_and(|details| details.min_isr.contains_key(topic.name)) {
-                    let reason = format!("it needs the DescribeConfigs permission on {}", topic.name);
+                    let reason =
+                        format!("it needs the DescribeConfigs permission on {}", topic.name);
                     self.skip(format!("the in-sync replicas of {check}"), reason);
                 }
                 return found.unwrap_or(Lookup::Failed);
             }
-            (None, None, Some(broker), _) => format!("broker {broker} is still loading {}", topic.name),
+            (None, None, Some(broker), _) => {
+                format!("broker {broker} is still loading {}", topic.name)
+            }
             (None, None, None, Some(reason)) => {
                 self.skip(check, reason);
                 return Lookup::Failed;
             }
-            (None, None, None, None) if is_visible => "every broker responds with NOT_COORDINATOR".to_owned(),
+            (None, None, None, None) if is_visible => {
+                "every broker responds with NOT_COORDINATOR".to_owned()
+            }
             (None, None, None, None) => {
-                // The topic is hidden from this user. Either it does not exist, which is harmless if it can be created, or it is offline.
+                // The topic is hidden from this user. Either it does not exist, which is harmless
+                // if it can be created, or it is offline.
                 if let Ok(Some(obstacle)) = self.creation_obstacle(topic) {
                     self.add_unusable_topic(Severity::Fault, topic, obstacle);
                 } else {
                     let reason = format!(
-                        "there is none, which is normal only if the cluster has never had {}. To tell, the doctor needs the \
-                         DescribeConfigs permission on {} and on the cluster",
+                        "there is none, which is normal only if the cluster has never had {}. To \
+                         tell, the doctor needs the DescribeConfigs permission on {} and on the \
+                         cluster",
                         topic.users, topic.name
                     );
                     self.skip(check, reason);
@@ -229,7 +259,8 @@ impl<'a> Diagnosis<'a> {
         });
         let coordinator = lookup.coordinator();
         let broker = coordinator.or(self.broker_details.keys().next().copied());
-        let details: Option<&'a BrokerDetails> = broker.and_then(|id| self.broker_details.get(&id).copied());
+        let details: Option<&'a BrokerDetails> =
+            broker.and_then(|id| self.broker_details.get(&id).copied());
         let Some(details) = details.and_then(|details| details.groups.get(index)) else { return };
         if matches!(details.coordination, Coordination::Denied) {
             return;
@@ -242,7 +273,8 @@ impl<'a> Diagnosis<'a> {
             GroupProtocol::Consumer => self.check_consumer_settings(details, settings.clone().ok()),
         };
         if !is_complete {
-            let reason = settings.as_ref().err().map_or("the brokers do not report them", String::as_str);
+            let reason =
+                settings.as_ref().err().map_or("the brokers do not report them", String::as_str);
             self.skip(format!("the brokers' limits for {owner}"), reason);
         }
         if let Some(group) = group {
@@ -253,36 +285,42 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// The coordinator writes all members of a classic group and their assignments as one record. If that is too large, every SyncGroup
-    /// fails with UNKNOWN_SERVER_ERROR.
+    /// The coordinator writes all members of a classic group and their assignments as one record.
+    /// If that is too large, every SyncGroup fails with UNKNOWN_SERVER_ERROR.
     fn check_group_record_size(&mut self, settings: Option<&BrokerSettings>) {
         /// The size of that record for one member with one partition, if all names are short.
         const SMALLEST_GROUP: usize = 240;
         /// Slightly less than Kafka's default.
         const USUAL_LIMIT: usize = 1_000_000;
-        let of_topic = self.details().and_then(|details| details.max_message_bytes.get(OFFSETS_TOPIC));
+        let of_topic =
+            self.details().and_then(|details| details.max_message_bytes.get(OFFSETS_TOPIC));
         let limit = of_topic.copied().or_else(|| settings?.get("message.max.bytes"));
         if let Some(limit) = limit.filter(|limit| *limit < USUAL_LIMIT)
             && self.setup.clients.member.protocol == GroupProtocol::Classic
         {
             let item = format!("topic {OFFSETS_TOPIC}");
-            let detail =
-                format!("max.message.bytes={limit} must hold all members and assignments of a group");
+            let detail = format!(
+                "max.message.bytes={limit} must hold all members and assignments of a group"
+            );
             self.add(fault_if(limit < SMALLEST_GROUP), FindingCode::RecordSizeLimit, item, detail);
         }
     }
 
-    /// A coordinator sends the markers of a transaction through the listener between brokers, even to itself. That address often works
-    /// only inside the cluster's network, so the doctor cannot try it. It sees the failure once a transaction is stuck.
+    /// A coordinator sends the markers of a transaction through the listener between brokers, even
+    /// to itself. That address often works only inside the cluster's network, so the doctor cannot
+    /// try it. It sees the failure once a transaction is stuck.
     fn note_listener_between_brokers(&mut self, settings: &BrokerSettings) {
         let Some(name) = settings.0.get("inter.broker.listener.name") else { return };
         let listeners = settings.0.get("advertised.listeners").map_or("", String::as_str);
-        for (listener, address) in listeners.split(',').filter_map(|entry| entry.trim().split_once("://")) {
+        for (listener, address) in
+            listeners.split(',').filter_map(|entry| entry.trim().split_once("://"))
+        {
             let is_checked =
                 self.advertised.keys().any(|known| known.to_string().eq_ignore_ascii_case(address));
             if listener.eq_ignore_ascii_case(name) && !is_checked {
                 let reason = format!(
-                    "transactions need it, but only the brokers can tell whether they reach {address}"
+                    "transactions need it, but only the brokers can tell whether they reach \
+                     {address}"
                 );
                 self.skip(format!("the listener {name} between brokers"), reason);
             }
@@ -290,31 +328,47 @@ impl<'a> Diagnosis<'a> {
     }
 
     /// Returns whether the check was complete.
-    fn check_classic_settings(&mut self, details: &GroupDetails, settings: Option<&BrokerSettings>) -> bool {
+    fn check_classic_settings(
+        &mut self,
+        details: &GroupDetails,
+        settings: Option<&BrokerSettings>,
+    ) -> bool {
         let timeout = self.setup.clients.member.session_timeout.as_millis();
         let limit = |name| settings.and_then(|settings| settings.get::<u128>(name));
-        let reason = match (limit("group.min.session.timeout.ms"), limit("group.max.session.timeout.ms")) {
-            (Some(min), _) if timeout < min => format!("the brokers have group.min.session.timeout.ms={min}"),
-            (_, Some(max)) if timeout > max => format!("the brokers have group.max.session.timeout.ms={max}"),
-            _ if details.trial_join == Some(ErrorCode::INVALID_SESSION_TIMEOUT) => {
-                "it is not between the brokers' group.min.session.timeout.ms and group.max.session.timeout.ms"
-                    .to_owned()
-            }
-            (Some(_), Some(_)) => return true,
-            _ => return details.trial_join.is_some_and(|code| TRIAL_VERDICTS.contains(&code)),
-        };
+        let reason =
+            match (limit("group.min.session.timeout.ms"), limit("group.max.session.timeout.ms")) {
+                (Some(min), _) if timeout < min => {
+                    format!("the brokers have group.min.session.timeout.ms={min}")
+                }
+                (_, Some(max)) if timeout > max => {
+                    format!("the brokers have group.max.session.timeout.ms={max}")
+                }
+                _ if details.trial_join == Some(ErrorCode::INVALID_SESSION_TIMEOUT) => {
+                    "it is not between the brokers' group.min.session.timeout.ms and \
+                 group.max.session.timeout.ms"
+                        .to_owned()
+                }
+                (Some(_), Some(_)) => return true,
+                _ => return details.trial_join.is_some_and(|code| TRIAL_VERDICTS.contains(&code)),
+            };
         self.refuse_setting(format!("session.timeout.ms={timeout}"), reason);
         true
     }
 
     /// Returns whether the check was complete.
-    fn check_consumer_settings(&mut self, details: &GroupDetails, settings: Option<&BrokerSettings>) -> bool {
+    fn check_consumer_settings(
+        &mut self,
+        details: &GroupDetails,
+        settings: Option<&BrokerSettings>,
+    ) -> bool {
         if details.has_consumer_protocol == Some(false) {
             let reason = "the brokers are older than Kafka 4.0, or have this protocol turned off";
             self.refuse_setting("group.protocol=consumer".to_owned(), reason.to_owned());
             return true;
         }
-        let Some(assignors) = settings.and_then(|settings| settings.0.get("group.consumer.assignors")) else {
+        let Some(assignors) =
+            settings.and_then(|settings| settings.0.get("group.consumer.assignors"))
+        else {
             return false;
         };
         if let Some(assignor) = &self.setup.clients.member.remote_assignor
@@ -340,7 +394,12 @@ impl<'a> Diagnosis<'a> {
     ) {
         let member = &self.setup.clients.member;
         if let Some(reason) = incompatibility(member, group, details, settings) {
-            return self.add(Severity::Fault, FindingCode::GroupIncompatible, owner.to_owned(), reason);
+            return self.add(
+                Severity::Fault,
+                FindingCode::GroupIncompatible,
+                owner.to_owned(),
+                reason,
+            );
         }
         let is_classic = member.protocol == GroupProtocol::Classic;
         let is_classic_group = is_classic && group.kind != GroupKind::Consumer;
@@ -348,7 +407,8 @@ impl<'a> Diagnosis<'a> {
             self.skip(format!("the assignors of {owner}"), "the coordinator could not be asked");
         }
         if let (Some(instance), Some(host)) = (&member.group_instance_id, &group.instance_host) {
-            // A classic member takes the id from the other one. With KIP-848, the newcomer is refused.
+            // A classic member takes the id from the other one. With KIP-848, the newcomer is
+            // refused.
             let severity = fault_if(!is_classic);
             let detail = format!("a member at {} has it", host.trim_start_matches('/'));
             return self.add(
@@ -363,46 +423,60 @@ impl<'a> Diagnosis<'a> {
         if max_size.is_some_and(|max_size| group.members >= max_size)
             || details.trial_join == Some(ErrorCode::GROUP_MAX_SIZE_REACHED)
         {
-            let detail = format!("{setting} allows no more than its {}", counted(group.members, "member"));
+            let detail =
+                format!("{setting} allows no more than its {}", counted(group.members, "member"));
             self.add(Severity::Fault, FindingCode::GroupFull, owner.to_owned(), detail);
         }
     }
 
     fn check_transactional_id(&mut self, id: &str) {
         let owner = format!("transactional id {id}");
-        let lookup =
-            self.find_coordinator(&TRANSACTIONS, (id, &owner), |details| details.transaction.as_ref());
+        let lookup = self
+            .find_coordinator(&TRANSACTIONS, (id, &owner), |details| details.transaction.as_ref());
         if let Lookup::Found(_, TransactionStatus::Completing { started_at_ms }) = lookup {
-            // A busy producer completes transactions all the time. With the start time, only the same one counts in the second round.
+            // A busy producer completes transactions all the time. With the start time, only the
+            // same one counts in the second round.
             let item = format!("{owner} (transaction of timestamp {started_at_ms})");
-            let detail =
-                "it cannot write the markers to the partitions, so check the listener between brokers";
+            let detail = "it cannot write the markers to the partitions, so check the listener \
+                between brokers";
             self.add(Severity::Fault, FindingCode::CoordinatorUnavailable, item, detail.to_owned());
         }
-        let (producer, settings) = (&self.setup.clients.producer, self.settings_of(lookup.coordinator()));
+        let (producer, settings) =
+            (&self.setup.clients.producer, self.settings_of(lookup.coordinator()));
         let timeout = producer.transaction_timeout.as_millis();
         let known = settings.clone().ok();
         if let Some(settings) = known {
             self.note_listener_between_brokers(settings);
         }
-        let max_timeout = known.and_then(|settings| settings.get::<u128>("transaction.max.timeout.ms"));
+        let max_timeout =
+            known.and_then(|settings| settings.get::<u128>("transaction.max.timeout.ms"));
         match max_timeout {
             None => {
-                let reason = settings.as_ref().err().map_or("the brokers do not report them", String::as_str);
+                let reason = settings
+                    .as_ref()
+                    .err()
+                    .map_or("the brokers do not report them", String::as_str);
                 self.skip(format!("the brokers' limits for {owner}"), reason);
             }
             // Such a transaction has no timeout.
             Some(_) if producer.two_phase_commit => {
                 const SETTING: &str = "transaction.two.phase.commit.enable";
                 if known.and_then(|settings| settings.get(SETTING)) == Some(true) {
-                    self.skip(format!("the TwoPhaseCommit permission on {owner}"), "no request shows it");
+                    self.skip(
+                        format!("the TwoPhaseCommit permission on {owner}"),
+                        "no request shows it",
+                    );
                 } else {
-                    self.refuse_setting(format!("{SETTING}=true"), "the brokers do not enable it".to_owned());
+                    self.refuse_setting(
+                        format!("{SETTING}=true"),
+                        "the brokers do not enable it".to_owned(),
+                    );
                 }
             }
             Some(max) if !(1..=max).contains(&timeout) => {
-                let reason =
-                    format!("it must be between 1 and the brokers' transaction.max.timeout.ms={max}");
+                let reason = format!(
+                    "it must be between 1 and the brokers' transaction.max.timeout.ms={max}"
+                );
                 self.refuse_setting(format!("transaction.timeout.ms={timeout}"), reason);
             }
             Some(_) => {}
@@ -410,38 +484,52 @@ impl<'a> Diagnosis<'a> {
     }
 }
 
-/// The responses to a trial JoinGroup which show that the coordinator has accepted the session timeout.
-const TRIAL_VERDICTS: [ErrorCode; 3] =
-    [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::INCONSISTENT_GROUP_PROTOCOL, ErrorCode::GROUP_MAX_SIZE_REACHED];
+/// The responses to a trial JoinGroup which show that the coordinator has accepted the session
+/// timeout.
+const TRIAL_VERDICTS: [ErrorCode; 3] = [
+    ErrorCode::UNKNOWN_MEMBER_ID,
+    ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
+    ErrorCode::GROUP_MAX_SIZE_REACHED,
+];
 
-/// Returns why a consumer with these settings cannot be in this group. A group without members adapts to its first one, unless it is a
-/// share group.
+/// Returns why a consumer with these settings cannot be in this group. A group without members
+/// adapts to its first one, unless it is a share group.
 fn incompatibility(
     member: &GroupConfig,
     group: &Group,
     details: &GroupDetails,
     settings: Option<&BrokerSettings>,
 ) -> Option<String> {
-    let policy = settings.and_then(|settings| settings.get::<String>("group.consumer.migration.policy"));
+    let policy =
+        settings.and_then(|settings| settings.get::<String>("group.consumer.migration.policy"));
     match (&group.kind, member.protocol, policy.as_deref()) {
         (GroupKind::Share, ..) => Some("it is a share group".to_owned()),
         _ if group.members == 0 => None,
         (GroupKind::Streams, ..) => Some("it is a streams group".to_owned()),
-        (GroupKind::Classic { protocol_type, .. }, ..) if protocol_type != "consumer" => {
-            Some(format!("its members are not consumers, but have the protocol type `{protocol_type}`"))
-        }
+        (GroupKind::Classic { protocol_type, .. }, ..) if protocol_type != "consumer" => Some(
+            format!("its members are not consumers, but have the protocol type `{protocol_type}`"),
+        ),
         (GroupKind::Classic { assignor, .. }, ..)
             if details.trial_join == Some(ErrorCode::INCONSISTENT_GROUP_PROTOCOL) =>
         {
-            let own = Vec::from_iter(member.assignors.iter().map(|assignor| assignor.name())).join(",");
+            let own =
+                Vec::from_iter(member.assignors.iter().map(|assignor| assignor.name())).join(",");
             Some(format!(
-                "its members use `{assignor}`, and support none of partition.assignment.strategy={own}"
+                "its members use `{assignor}`, and support none of \
+                 partition.assignment.strategy={own}"
             ))
         }
-        (GroupKind::Classic { .. }, GroupProtocol::Consumer, Some(policy @ ("disabled" | "downgrade")))
-        | (GroupKind::Consumer, GroupProtocol::Classic, Some(policy @ "disabled")) => Some(format!(
-            "its members have another group.protocol, and the brokers have group.consumer.migration.policy={policy}"
-        )),
+        (
+            GroupKind::Classic { .. },
+            GroupProtocol::Consumer,
+            Some(policy @ ("disabled" | "downgrade")),
+        )
+        | (GroupKind::Consumer, GroupProtocol::Classic, Some(policy @ "disabled")) => {
+            Some(format!(
+                "its members have another group.protocol, and the brokers have \
+                 group.consumer.migration.policy={policy}"
+            ))
+        }
         _ => None,
     }
 }

@@ -1,4 +1,5 @@
-//! What producers and consumers need from the logs: leaders that serve them, valid offsets, and no transaction that stays open.
+//! What producers and consumers need from the logs: leaders that serve them, valid offsets, and no
+//! transaction that stays open.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,15 +14,17 @@ use crate::doctor::broker_details::{
 };
 use crate::doctor::report::{FindingCode, Severity};
 
-/// A transaction is reported once it has been open for this time, which is the default of transaction.timeout.ms.
+/// A transaction is reported once it has been open for this time, which is the default of
+/// transaction.timeout.ms.
 const LONG_TRANSACTION: Duration = Duration::from_secs(60);
 /// The size of a batch with one empty record.
 const SMALLEST_BATCH: usize = 68;
 
 impl<'a> Diagnosis<'a> {
     pub(super) fn check_logs(&mut self) {
-        let severity =
-            fault_if(self.setup.clients.member.consumer.isolation_level == IsolationLevel::ReadCommitted);
+        let severity = fault_if(
+            self.setup.clients.member.consumer.isolation_level == IsolationLevel::ReadCommitted,
+        );
         let (mut unknown, mut last_reason) = (Vec::new(), "");
         for (id, details) in self.broker_details.clone() {
             let logs = match &details.logs {
@@ -32,7 +35,9 @@ impl<'a> Diagnosis<'a> {
                 }
             };
             // The checks of the groups cover their partitions of the offsets topic.
-            for ((topic, index), log) in logs.iter().filter(|((topic, _), _)| topic != OFFSETS_TOPIC) {
+            for ((topic, index), log) in
+                logs.iter().filter(|((topic, _), _)| topic != OFFSETS_TOPIC)
+            {
                 let name = format!("{topic}-{index}");
                 match log.as_ref().map(|log| &log.open_transaction) {
                     Ok(Ok(None)) => {}
@@ -46,7 +51,8 @@ impl<'a> Diagnosis<'a> {
                         last_reason = reason;
                         unknown.push(name);
                     }
-                    // A new leader hides its offsets until its followers have caught up (KIP-207), but it accepts records.
+                    // A new leader hides its offsets until its followers have caught up (KIP-207),
+                    // but it accepts records.
                     Err(&ErrorCode::OFFSET_NOT_AVAILABLE) => {
                         last_reason = "the leader is new";
                         unknown.push(name);
@@ -63,12 +69,15 @@ impl<'a> Diagnosis<'a> {
 
     /// Returns the owner and the age of a transaction that has been open for too long.
     ///
-    /// The coordinator knows when a transaction began. But it has forgotten a hanging transaction (KIP-664), and it hides those that the user
-    /// may not describe. For these, the timestamp of the last record has to do, although applications can choose it freely.
+    /// The coordinator knows when a transaction began. But it has forgotten a hanging transaction
+    /// (KIP-664), and it hides those that the user may not describe. For these, the timestamp of
+    /// the last record has to do, although applications can choose it freely.
     fn describe_if_long(&self, open: &OpenTransaction) -> Option<String> {
-        let age =
-            |time| Some(self.setup.started_at.saturating_sub(time)).filter(|age| *age >= LONG_TRANSACTION);
-        let ongoing = self.broker_details.values().find_map(|details| details.ongoing.get(&open.producer_id));
+        let age = |time| {
+            Some(self.setup.started_at.saturating_sub(time)).filter(|age| *age >= LONG_TRANSACTION)
+        };
+        let ongoing =
+            self.broker_details.values().find_map(|details| details.ongoing.get(&open.producer_id));
         Some(match ongoing {
             Some(ongoing) => format!(
                 "transactional id {} opened it {} min ago",
@@ -88,13 +97,16 @@ impl<'a> Diagnosis<'a> {
         all.find_map(|details| details.logs.as_ref().ok()?.get(name)?.as_ref().ok())
     }
 
-    /// Checks that a member knows where to start. `group` is `None` if the cluster has no groups yet.
+    /// Checks that a member knows where to start. `group` is `None` if the cluster has no groups
+    /// yet.
     pub(super) fn check_committed_offsets(&mut self, id: &str, group: Option<&Group>) {
         let offsets = match group.map(|group| &group.offsets).map(Result::as_ref).transpose() {
             Ok(offsets) => offsets,
             Err(reason) => return self.skip(format!("the offsets of group {id}"), reason),
         };
-        if offsets.is_some_and(|offsets| offsets.values().any(|offset| *offset == CommittedOffset::Pending)) {
+        if offsets.is_some_and(|offsets| {
+            offsets.values().any(|offset| *offset == CommittedOffset::Pending)
+        }) {
             self.check_pending_offsets(id);
         }
 
@@ -120,8 +132,9 @@ impl<'a> Diagnosis<'a> {
             _ => return,
         };
 
-        // A busy group may commit beyond the high watermark that we read a moment earlier. The offset in the item makes sure that only a
-        // commit which stays the same counts in the second round.
+        // A busy group may commit beyond the high watermark that we read a moment earlier. The
+        // offset in the item makes sure that only a commit which stays the same counts in the
+        // second round.
         let item = format!("{}-{} at offset {offset}", name.0, name.1);
         if self.setup.forbids_offset_reset() {
             self.add(Severity::Fault, FindingCode::NoValidOffset, item, detail);
@@ -141,23 +154,30 @@ impl<'a> Diagnosis<'a> {
         }
 
         for topic in &setup.topics {
-            let Some(entry) = self.members.iter().find_map(|member| member.view.topics.get(topic)) else {
+            let Some(entry) = self.members.iter().find_map(|member| member.view.topics.get(topic))
+            else {
                 continue;
             };
             for index in entry.partitions.keys() {
                 if !offsets.is_some_and(|offsets| offsets.contains_key(&(topic.clone(), *index))) {
                     let detail = format!("group {id} has committed none");
-                    self.add(Severity::Fault, FindingCode::NoValidOffset, format!("{topic}-{index}"), detail);
+                    self.add(
+                        Severity::Fault,
+                        FindingCode::NoValidOffset,
+                        format!("{topic}-{index}"),
+                        detail,
+                    );
                 }
             }
         }
     }
 
-    /// Offsets are pending for a moment in every transaction that commits some. That blocks members only if the transaction stays open.
+    /// Offsets are pending for a moment in every transaction that commits some. That blocks members
+    /// only if the transaction stays open.
     fn check_pending_offsets(&mut self, id: &str) {
         let count = self.internal_topics.get(OFFSETS_TOPIC).map_or(0, BTreeMap::len);
-        let log =
-            coordinator_partition(id, count).and_then(|index| self.log(&(OFFSETS_TOPIC.to_owned(), index)));
+        let log = coordinator_partition(id, count)
+            .and_then(|index| self.log(&(OFFSETS_TOPIC.to_owned(), index)));
         match log.map(|log| &log.open_transaction) {
             Some(Ok(None)) => {}
             Some(Ok(Some(open))) => {
@@ -173,8 +193,8 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// The doctor does not know the application's records, so it names the rules of a topic as not checked. But a user who sets
-    /// max.request.size probably has records of that size.
+    /// The doctor does not know the application's records, so it names the rules of a topic as not
+    /// checked. But a user who sets max.request.size probably has records of that size.
     pub(super) fn check_records(&mut self) {
         let (setup, producer) = (self.setup, &self.setup.clients.producer);
         if producer.is_max_request_size_set && producer.max_request_size < SMALLEST_BATCH {
@@ -194,15 +214,19 @@ impl<'a> Diagnosis<'a> {
                 self.add(severity, FindingCode::TopicInternal, topic.clone(), String::new());
             }
 
-            let Some(&limit) = self.details().and_then(|details| details.max_message_bytes.get(topic)) else {
+            let Some(&limit) =
+                self.details().and_then(|details| details.max_message_bytes.get(topic))
+            else {
                 continue;
             };
             let (item, detail) = (format!("topic {topic}"), format!("max.message.bytes={limit}"));
             if limit < SMALLEST_BATCH {
                 self.add(Severity::Fault, FindingCode::RecordSizeLimit, item, detail);
             } else if producer.is_max_request_size_set && limit < producer.max_request_size {
-                let detail =
-                    format!("{detail}, but the producer has max.request.size={}", producer.max_request_size);
+                let detail = format!(
+                    "{detail}, but the producer has max.request.size={}",
+                    producer.max_request_size
+                );
                 self.add(Severity::Advice, FindingCode::RecordSizeLimit, item, detail);
             }
         }

@@ -14,15 +14,18 @@ use milena_core::network::{Route, Router};
 use super::broker_details::{BrokerDetails, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use super::findings::{Scope, Symptom, Tunnel, counted, listing};
 use super::observation::{
-    Address, BrokerView, Certificate, ClusterDetails, PartitionEntry, ProbeRound, Setup, TopicAccess,
-    TopicEntry, Visit,
+    Address, BrokerView, Certificate, ClusterDetails, PartitionEntry, ProbeRound, Setup,
+    TopicAccess, TopicEntry, Visit,
 };
-use super::report::{Endpoint, FailureKind, FindingCode, Severity, SkippedCheck, StepFailure, StepKind};
+use super::report::{
+    Endpoint, FailureKind, FindingCode, Severity, SkippedCheck, StepFailure, StepKind,
+};
 
 const NOT_ASKED: &str = "no broker has responded to the request";
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
-/// A certificate is reported if it expires within this time. For a short-lived certificate, only the last quarter of its lifetime counts.
+/// A certificate is reported if it expires within this time. For a short-lived certificate, only
+/// the last quarter of its lifetime counts.
 const CERTIFICATE_NOTICE: Duration = Duration::from_secs(30 * DAY);
 
 /// The advertised addresses, with the brokers that have them.
@@ -92,13 +95,22 @@ fn code_of(failure: &StepFailure) -> FindingCode {
 }
 
 impl<'a> Diagnosis<'a> {
-    /// `earlier` has the addresses of the round before. A dead broker may have left the metadata since.
-    pub(super) fn new(setup: &'a Setup, round: &'a ProbeRound, earlier: &AdvertisedAddresses<'a>) -> Self {
-        let position = |visit: &Visit| setup.bootstrap.iter().position(|address| *address == visit.address);
+    /// `earlier` has the addresses of the round before. A dead broker may have left the metadata
+    /// since.
+    pub(super) fn new(
+        setup: &'a Setup,
+        round: &'a ProbeRound,
+        earlier: &AdvertisedAddresses<'a>,
+    ) -> Self {
+        let position =
+            |visit: &Visit| setup.bootstrap.iter().position(|address| *address == visit.address);
         let mut visits = Vec::from_iter(&round.visits);
-        visits.sort_by_cached_key(|visit| (position(visit).unwrap_or(usize::MAX), &visit.address, visit.ip));
-        let responses =
-            || visits.iter().filter_map(|visit| Some(Member { visit, view: visit.view.as_deref()? }));
+        visits.sort_by_cached_key(|visit| {
+            (position(visit).unwrap_or(usize::MAX), &visit.address, visit.ip)
+        });
+        let responses = || {
+            visits.iter().filter_map(|visit| Some(Member { visit, view: visit.view.as_deref()? }))
+        };
         let at_bootstrap = responses().filter(|member| position(member.visit).is_some());
         let cluster_id = most_common(at_bootstrap.map(|member| member.view.cluster_id.as_deref()));
         let members = Vec::from_iter(
@@ -180,16 +192,22 @@ impl<'a> Diagnosis<'a> {
     }
 
     fn label(&self, visit: &Visit) -> String {
-        let needs_ip =
-            self.siblings(visit).count() > 1 && self.siblings(visit).any(|other| other.failure.is_none());
+        let needs_ip = self.siblings(visit).count() > 1
+            && self.siblings(visit).any(|other| other.failure.is_none());
         let ip = visit.ip.filter(|_| needs_ip).map(|ip| format!(" [{ip}]"));
-        let ids = self.advertised.get(&visit.address).map(|ids| format!(" (broker {})", id_list(ids.iter())));
+        let ids = self
+            .advertised
+            .get(&visit.address)
+            .map(|ids| format!(" (broker {})", id_list(ids.iter())));
         let address = self.router.describe(visit.address.host_port());
         format!("{address}{}{}", ip.unwrap_or_default(), ids.unwrap_or_default())
     }
 
     fn scope(&self, visit: &Visit) -> Scope {
-        match (self.setup.bootstrap.contains(&visit.address), self.advertised.contains_key(&visit.address)) {
+        match (
+            self.setup.bootstrap.contains(&visit.address),
+            self.advertised.contains_key(&visit.address),
+        ) {
             (true, true) => Scope::BootstrapAndAdvertised,
             (true, false) => Scope::Bootstrap,
             (false, _) => Scope::AdvertisedAddresses,
@@ -217,7 +235,8 @@ impl<'a> Diagnosis<'a> {
 
     /// Adds a fault that follows from settings, so that a second round would find the same.
     fn add_final_fault(&mut self, code: FindingCode, item: String, detail: String) {
-        self.symptoms.push(Symptom { is_final: true, ..Symptom::new(Severity::Fault, code, item, detail) });
+        self.symptoms
+            .push(Symptom { is_final: true, ..Symptom::new(Severity::Fault, code, item, detail) });
     }
 
     fn skip(&mut self, check: impl Into<String>, reason: impl Into<String>) {
@@ -233,7 +252,8 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Whether the host is reached only with the other IP version. `localhost` has both, but most brokers listen on one.
+    /// Whether the host is reached only with the other IP version. `localhost` has both, but most
+    /// brokers listen on one.
     fn has_unused_ip_version(&self, visit: &Visit) -> bool {
         let is_ipv4 = |visit: &Visit| visit.ip.map(|ip| ip.is_ipv4());
         let mut connected = self.siblings(visit).filter(|other| has_connected(other)).peekable();
@@ -265,7 +285,8 @@ impl<'a> Diagnosis<'a> {
                 });
             } else if visit.is_unfinished() && !self.can_start() {
                 // No step was silent, but a report without any metadata must not look healthy.
-                let detail = "it is so slow that no metadata has arrived in the whole run".to_owned();
+                let detail =
+                    "it is so slow that no metadata has arrived in the whole run".to_owned();
                 let fault = self.address_fault(visit, FindingCode::BrokerUnresponsive, detail);
                 self.symptoms.push(Symptom { is_final: true, ..fault });
             } else if visit.is_unfinished() {
@@ -282,12 +303,20 @@ impl<'a> Diagnosis<'a> {
             && self.brokers.len() > 1
         {
             let ips = Vec::from_iter(
-                self.visits.iter().filter(|visit| visit.address == *address).filter_map(|visit| visit.ip),
+                self.visits
+                    .iter()
+                    .filter(|visit| visit.address == *address)
+                    .filter_map(|visit| visit.ip),
             );
             let ipv4 = ips.iter().filter(|ip| ip.is_ipv4()).count();
             if ipv4.max(ips.len() - ipv4) == 1 {
                 let detail = format!("the cluster has {} brokers", self.brokers.len());
-                self.add(Severity::Advice, FindingCode::SingleBootstrapAddress, address.to_string(), detail);
+                self.add(
+                    Severity::Advice,
+                    FindingCode::SingleBootstrapAddress,
+                    address.to_string(),
+                    detail,
+                );
             }
         }
     }
@@ -298,7 +327,8 @@ impl<'a> Diagnosis<'a> {
         for Member { visit, .. } in self.members.clone() {
             if let Some(fastest) = visit.fastest_response.filter(|fastest| *fastest > timeout) {
                 let item = format!("request.timeout.ms={}", timeout.as_millis());
-                let detail = format!("the fastest response of {} took {fastest:.0?}", self.label(visit));
+                let detail =
+                    format!("the fastest response of {} took {fastest:.0?}", self.label(visit));
                 self.add(Severity::Fault, FindingCode::SettingRefused, item, detail);
             }
         }
@@ -306,10 +336,16 @@ impl<'a> Diagnosis<'a> {
 
     fn check_certificates(&mut self) {
         let now = self.setup.started_at;
-        let own =
-            self.setup.client_certificates.iter().map(|certificate| (certificate, "this client".to_owned()));
+        let own = self
+            .setup
+            .client_certificates
+            .iter()
+            .map(|certificate| (certificate, "this client".to_owned()));
         let of_brokers = self.visits.iter().flat_map(|visit| {
-            visit.certificates.iter().map(move |certificate| (certificate, visit.address.to_string()))
+            visit
+                .certificates
+                .iter()
+                .map(move |certificate| (certificate, visit.address.to_string()))
         });
         for (Certificate { common_name, not_before, not_after }, owner) in
             Vec::from_iter(own.chain(of_brokers))
@@ -318,7 +354,9 @@ impl<'a> Diagnosis<'a> {
             if remaining < CERTIFICATE_NOTICE.min(not_after.saturating_sub(*not_before) / 4) {
                 let detail = match remaining.as_secs() {
                     0 => "it has ended".to_owned(),
-                    seconds if seconds < 2 * DAY => format!("it expires within {} h", seconds.div_ceil(HOUR)),
+                    seconds if seconds < 2 * DAY => {
+                        format!("it expires within {} h", seconds.div_ceil(HOUR))
+                    }
                     seconds => format!("it expires in {} days", seconds / DAY),
                 };
                 let name = common_name
@@ -351,21 +389,26 @@ impl<'a> Diagnosis<'a> {
                 continue;
             }
             let ids = Vec::from_iter(self.brokers_at(visit));
-            let wrong = Vec::from_iter(ids.iter().filter(|id| visit.identities.get(id) == Some(&false)));
+            let wrong =
+                Vec::from_iter(ids.iter().filter(|id| visit.identities.get(id) == Some(&false)));
             if !wrong.is_empty() {
                 let detail = format!("it is not broker {}", id_list(wrong.into_iter()));
                 self.symptoms.push(self.address_fault(visit, FindingCode::WrongBroker, detail));
-            } else if view.brokers.values().filter(|broker| broker.address == visit.address).count() > 1 {
+            } else if view.brokers.values().filter(|broker| broker.address == visit.address).count()
+                > 1
+            {
                 // No tunnel can cause this, so the remedy must be about the brokers.
                 let detail = "several brokers advertise it".to_owned();
                 let fault = self.address_fault(visit, FindingCode::WrongBroker, detail);
                 self.symptoms.push(Symptom { tunnel: None, ..fault });
-            } else if self.brokers.len() > 1 && ids.iter().any(|id| !visit.identities.contains_key(id)) {
+            } else if self.brokers.len() > 1
+                && ids.iter().any(|id| !visit.identities.contains_key(id))
+            {
                 unknown.push(self.label(visit));
             }
         }
-        let reason = "the broker does not report it: before Kafka 4.4, that needs the DescribeConfigs permission on \
-             the cluster";
+        let reason = "the broker does not report it: before Kafka 4.4, that needs the \
+            DescribeConfigs permission on the cluster";
         self.skip_all("the id of the broker at", &unknown, reason);
     }
 
@@ -376,7 +419,8 @@ impl<'a> Diagnosis<'a> {
 
     /// Compares the metadata of all brokers, and checks each partition in its newest state.
     ///
-    /// Only leader epochs show which metadata is newer. For brokers and topics, the majority is taken as right.
+    /// Only leader epochs show which metadata is newer. For brokers and topics, the majority is
+    /// taken as right.
     fn check_metadata(&mut self) {
         let members = self.members.clone();
         // A second name for a broker must not give it a second vote.
@@ -399,7 +443,8 @@ impl<'a> Diagnosis<'a> {
                 }
             }
         }
-        let names = BTreeSet::from_iter(members.iter().flat_map(|member| member.view.topics.keys()));
+        let names =
+            BTreeSet::from_iter(members.iter().flat_map(|member| member.view.topics.keys()));
         let mut without_min_isr = Vec::new();
         for name in names {
             let outline = |member: &Member<'_>| {
@@ -408,7 +453,8 @@ impl<'a> Diagnosis<'a> {
             // In a tie, the brokers that have the topic come first.
             let outlines = voters.iter().filter_map(outline).map(Some);
             let usual =
-                most_common(outlines.chain(voters.iter().map(outline).filter(Option::is_none))).flatten();
+                most_common(outlines.chain(voters.iter().map(outline).filter(Option::is_none)))
+                    .flatten();
             let mut agreeing = Vec::new();
             for member in &members {
                 match (member.view.topics.get(name), usual) {
@@ -419,7 +465,10 @@ impl<'a> Diagnosis<'a> {
                     }
                     (Some(topic), _) if outline(member) == usual => agreeing.push((*member, topic)),
                     (Some(_), _) => {
-                        self.add_stale(*member, format!("topic {name} has another id or other partitions"));
+                        self.add_stale(
+                            *member,
+                            format!("topic {name} has another id or other partitions"),
+                        );
                     }
                 }
             }
@@ -440,10 +489,18 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    fn check_topic(&mut self, name: &'a str, views: &[(Member<'a>, &'a TopicEntry)], min_isr: Option<usize>) {
+    fn check_topic(
+        &mut self,
+        name: &'a str,
+        views: &[(Member<'a>, &'a TopicEntry)],
+        min_isr: Option<usize>,
+    ) {
         for index in views.iter().take(1).flat_map(|(_, topic)| topic.partitions.keys()) {
-            let states =
-                || views.iter().filter_map(|(member, topic)| Some((*member, topic.partitions.get(index)?)));
+            let states = || {
+                views
+                    .iter()
+                    .filter_map(|(member, topic)| Some((*member, topic.partitions.get(index)?)))
+            };
             // Prefer the leader's own view, because it knows its ISR best.
             let newest = states().max_by_key(|(member, state)| {
                 let is_leader =
@@ -463,8 +520,9 @@ impl<'a> Diagnosis<'a> {
                 }
             }
             if leaders.len() > 1 {
-                let names =
-                    leaders.iter().map(|id| id.map_or_else(|| "none".to_owned(), |id| id.to_string()));
+                let names = leaders
+                    .iter()
+                    .map(|id| id.map_or_else(|| "none".to_owned(), |id| id.to_string()));
                 let item = format!("{partition} (leader {})", listing(names, " or "));
                 self.add(Severity::Fault, FindingCode::LeadersDisagree, item, String::new());
             }
@@ -484,13 +542,20 @@ impl<'a> Diagnosis<'a> {
         if self.limits_min_isr() { min_isr.min(replicas) } else { min_isr }
     }
 
-    fn check_partition(&mut self, topic: &str, name: &str, state: &PartitionEntry, min_isr: Option<usize>) {
+    fn check_partition(
+        &mut self,
+        topic: &str,
+        name: &str,
+        state: &PartitionEntry,
+        min_isr: Option<usize>,
+    ) {
         self.partitions += 1;
         let (replicas, in_sync) = (state.replicas.len(), state.isr_size);
         let configured = min_isr.unwrap_or(1);
         let required = self.required_in_sync(configured, replicas);
         let is_used = self.setup.uses_topic(topic);
-        // The release that capped min.insync.replicas also stopped the high watermark below it, which hides new records from consumers.
+        // The release that capped min.insync.replicas also stopped the high watermark below it,
+        // which hides new records from consumers.
         let needs_min_isr = self.setup.clients.producer.acks == Acks::All
             || (self.setup.has_consumer() && self.limits_min_isr());
         let has_several_brokers = self.brokers.len() > 1 || replicas > 1;
@@ -523,7 +588,12 @@ impl<'a> Diagnosis<'a> {
             && !others.is_empty()
             && others.iter().all(|id| self.rack_of(*id) == Some(rack))
         {
-            self.add(Severity::Advice, FindingCode::OneRack, name.to_owned(), format!("rack `{rack}`"));
+            self.add(
+                Severity::Advice,
+                FindingCode::OneRack,
+                name.to_owned(),
+                format!("rack `{rack}`"),
+            );
         }
     }
 
@@ -544,7 +614,8 @@ impl<'a> Diagnosis<'a> {
             };
             match details.and_then(|details| details.topics.get(index)) {
                 Some(Ok(
-                    TopicAccess::Denied | TopicAccess::Visible { can_read: false, can_write: false },
+                    TopicAccess::Denied
+                    | TopicAccess::Visible { can_read: false, can_write: false },
                 )) => {
                     lacks(Severity::Fault, "Read");
                     lacks(Severity::Fault, "Write");
@@ -557,7 +628,10 @@ impl<'a> Diagnosis<'a> {
                 }
                 Some(Ok(TopicAccess::Visible { .. })) => {}
                 Some(Ok(TopicAccess::Missing))
-                    if !self.members.iter().any(|member| member.view.topics.contains_key(topic)) =>
+                    if !self
+                        .members
+                        .iter()
+                        .any(|member| member.view.topics.contains_key(topic)) =>
                 {
                     self.add_missing_topic(topic);
                 }
@@ -586,21 +660,30 @@ impl<'a> Diagnosis<'a> {
 
     /// A missing topic keeps the clients from working, unless they certainly create it.
     fn add_missing_topic(&mut self, topic: &str) {
-        let is_creatable = self.details().is_some_and(|details| details.creatable_topics.contains(topic));
-        let mut settings = self.broker_details.values().filter_map(|details| details.settings.as_ref().ok());
-        let creates_topics = settings.find_map(|settings| settings.get("auto.create.topics.enable"));
+        let is_creatable =
+            self.details().is_some_and(|details| details.creatable_topics.contains(topic));
+        let mut settings =
+            self.broker_details.values().filter_map(|details| details.settings.as_ref().ok());
+        let creates_topics =
+            settings.find_map(|settings| settings.get("auto.create.topics.enable"));
 
         let (severity, detail) = match creates_topics {
             Some(true) if is_creatable => (Severity::Advice, ""),
-            None if is_creatable => {
-                (Severity::Fault, "this user cannot see whether the brokers have auto.create.topics.enable")
-            }
+            None if is_creatable => (
+                Severity::Fault,
+                "this user cannot see whether the brokers have auto.create.topics.enable",
+            ),
             _ => (Severity::Fault, ""),
         };
         self.add(severity, FindingCode::TopicMissing, topic.to_owned(), detail.to_owned());
     }
 
-    fn check_right(&mut self, right: &str, resource: &str, is_allowed: Option<&Result<bool, String>>) {
+    fn check_right(
+        &mut self,
+        right: &str,
+        resource: &str,
+        is_allowed: Option<&Result<bool, String>>,
+    ) {
         match is_allowed {
             Some(Ok(true)) => {}
             Some(Ok(false)) => {

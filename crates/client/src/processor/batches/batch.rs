@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use crate::consumer::records::ConsumerRecord;
 
-/// The records for one call of a batch handler. It dereferences to a slice, so pass `&batch` to a function that takes `&[ConsumerRecord]`.
+/// The records for one call of a batch handler. It dereferences to a slice, so pass `&batch` to a
+/// function that takes `&[ConsumerRecord]`.
 ///
-/// A batch is never empty, and the records of each partition are in order. Cloning it copies no record, so it can move to another task or
-/// thread, for example with `spawn_blocking`.
+/// A batch is never empty, and the records of each partition are in order. Cloning it copies no
+/// record, so it can move to another task or thread, for example with `spawn_blocking`.
 #[derive(Clone, Debug)]
 pub struct Batch(pub(super) Arc<Vec<ConsumerRecord>>);
 

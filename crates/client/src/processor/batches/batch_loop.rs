@@ -26,7 +26,8 @@ use crate::processor::task_pool::TaskPool;
 /// The index of the only task in the pool of a call.
 const TASK: usize = 0;
 /// For the write of a dead letter, which the producer limits.
-const NO_LIMITS: CallLimits = CallLimits { handler_timeout: None, max_poll_interval: Duration::MAX };
+const NO_LIMITS: CallLimits =
+    CallLimits { handler_timeout: None, max_poll_interval: Duration::MAX };
 
 pub(super) struct BatchLoop<'a> {
     batcher: Batcher<PollCursor>,
@@ -38,8 +39,9 @@ impl<'a> BatchLoop<'a> {
         Self { batcher, readers }
     }
 
-    /// Runs until all partitions are committed or given up, after `shutdown` or an error. If this future is dropped, the call ends before
-    /// the readers let other members begin, because local variables are dropped before `self`.
+    /// Runs until all partitions are committed or given up, after `shutdown` or an error. If this
+    /// future is dropped, the call ends before the readers let other members begin, because local
+    /// variables are dropped before `self`.
     pub(super) async fn run<F: Future<Output = Result<(), HandlerError>>>(
         mut self,
         settings: &HandlerSettings,
@@ -59,7 +61,8 @@ impl<'a> BatchLoop<'a> {
 
             self.readers.watch.begin_call(TASK, call.ranges().iter().cloned(), self.readers.now());
             let outcome = if let Some((record, attempts, message)) = call.dead_letter() {
-                let letter = DeadLetter { record: record.clone(), attempts, message: message.to_owned() };
+                let letter =
+                    DeadLetter { record: record.clone(), attempts, message: message.to_owned() };
                 let write = async {
                     let written = settings.write_dead_letter(&letter, &group_id).await;
                     written.map_or_else(BatchOutcome::NotWritten, |()| BatchOutcome::Finished)
@@ -85,7 +88,8 @@ impl<'a> BatchLoop<'a> {
             self.readers.watch.end_call(TASK, now);
             self.batcher.complete_call(call, outcome, now);
 
-            // With a backlog and a handler that never waits, this loop would otherwise keep the thread from all other tasks.
+            // With a backlog and a handler that never waits, this loop would otherwise keep the
+            // thread from all other tasks.
             let mut has_yielded = false;
             poll_fn(|cx| {
                 if std::mem::replace(&mut has_yielded, true) {
@@ -110,7 +114,8 @@ impl<'a> BatchLoop<'a> {
             return Poll::Ready(ControlFlow::Break(result));
         }
         let (now, handle) = (self.readers.now(), &self.readers.control.handle);
-        // After a freeze of the process, no call starts until the coordinator has confirmed the membership (behaviour consumer_98).
+        // After a freeze of the process, no call starts until the coordinator has confirmed the
+        // membership (behaviour consumer_98).
         if handle.is_readable(now) {
             if let Some(call) = self.batcher.next_call(now) {
                 self.readers.publish(self.batcher.counts());
@@ -123,7 +128,8 @@ impl<'a> BatchLoop<'a> {
         Poll::Pending
     }
 
-    /// Runs a call until it ends, times out or is cancelled. Meanwhile, the next batch fills, and rebalances and commits continue.
+    /// Runs a call until it ends, times out or is cancelled. Meanwhile, the next batch fills, and
+    /// rebalances and commits continue.
     async fn run_call(
         &mut self,
         call: impl Future<Output = BatchOutcome>,
@@ -159,7 +165,12 @@ impl<'a> BatchLoop<'a> {
 
                 let poll = began_at..self.readers.now();
                 self.readers.watch.end_poll(TASK, pool.wait_cause(TASK), poll.end);
-                timer.note_poll(&poll, pool.take_call_end(TASK), pool.wait_cause(TASK), &mut blocked);
+                timer.note_poll(
+                    &poll,
+                    pool.take_call_end(TASK),
+                    pool.wait_cause(TASK),
+                    &mut blocked,
+                );
                 if poll.end >= timer.timeout_at(limits, &blocked) {
                     let error = timer.timeout_error(limits);
                     return Poll::Ready(if error.is_unavailable() {
@@ -169,8 +180,10 @@ impl<'a> BatchLoop<'a> {
                     });
                 }
             }
-            self.readers
-                .wake_at(cx, self.batcher.next_timeout(began_at).min(timer.timeout_at(limits, &blocked)));
+            self.readers.wake_at(
+                cx,
+                self.batcher.next_timeout(began_at).min(timer.timeout_at(limits, &blocked)),
+            );
             Poll::Pending
         })
         .await;
@@ -178,7 +191,8 @@ impl<'a> BatchLoop<'a> {
         outcome
     }
 
-    /// Passes the events and the records of the consumer to the batcher. Returns whether the running call must be cancelled.
+    /// Passes the events and the records of the consumer to the batcher. Returns whether the
+    /// running call must be cancelled.
     fn turn(&mut self, cx: &mut Context<'_>, mut shutdown: Pin<&mut Option<impl Future>>) -> bool {
         while let Some(event) = self.readers.next_event(cx, shutdown.as_mut()) {
             if let ReaderEvent::Assigned(id, _) = event {
@@ -191,7 +205,8 @@ impl<'a> BatchLoop<'a> {
         if self.advance(cx, now) {
             return true;
         }
-        // The readers take turns, with one poll each, so that a partition with a backlog does not keep the others out of the batch.
+        // The readers take turns, with one poll each, so that a partition with a backlog does not
+        // keep the others out of the batch.
         let mut has_polled = false;
         while self.batcher.wants_records()
             && let Some(id) = self.readers.next_with_records(cx)

@@ -85,8 +85,10 @@ fn batch(base_offset: i64, key: Option<&[u8]>) -> Vec<u8> {
 }
 
 fn assign(scheduler: &mut Scheduler, partition: usize) -> ReaderId {
-    let event =
-        ReaderEvent::Assigned(ReaderId(partition), TopicPartition::new("t", partition.try_into().unwrap()));
+    let event = ReaderEvent::Assigned(
+        ReaderId(partition),
+        TopicPartition::new("t", partition.try_into().unwrap()),
+    );
     scheduler.handle_event(event, Instant::ORIGIN);
     ReaderId(partition)
 }
@@ -109,18 +111,27 @@ impl Play {
         let mut scheduler = Scheduler::new(rules, Arc::default(), 1);
         let reader = assign(&mut scheduler, 0);
         let (now, tasks) = (Instant::ORIGIN, BTreeMap::new());
-        let mut play =
-            Self { scheduler, reader, now, tasks, stored: None, committing: None, is_released: false };
+        let mut play = Self {
+            scheduler,
+            reader,
+            now,
+            tasks,
+            stored: None,
+            committing: None,
+            is_released: false,
+        };
         play.turn();
         play.poll(0, keys);
         play
     }
 
-    /// Each letter is the key of a record. `_` is a record without a key, and `.` an offset without a record.
+    /// Each letter is the key of a record. `_` is a record without a key, and `.` an offset without
+    /// a record.
     fn poll(&mut self, from: i64, keys: &str) {
         assert!(self.scheduler.wants_records(self.reader));
         let records = (from..).zip(keys.bytes()).filter(|(_, key)| *key != b'.');
-        let batches = records.flat_map(|(offset, key)| batch(offset, (key != b'_').then_some(&[key])));
+        let batches =
+            records.flat_map(|(offset, key)| batch(offset, (key != b'_').then_some(&[key])));
         let records = ConsumerRecords::for_test(
             from..from + i64::try_from(keys.len()).unwrap(),
             Vec::from_iter(batches),
@@ -140,7 +151,9 @@ impl Play {
                     Action::Reader(ReaderAction::Commit) => {
                         self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), self.now);
                     }
-                    Action::Reader(ReaderAction::CommitLast(_)) => self.committing = Some(self.stored),
+                    Action::Reader(ReaderAction::CommitLast(_)) => {
+                        self.committing = Some(self.stored)
+                    }
                     Action::Reader(ReaderAction::Release(_)) => self.is_released = true,
                 }
             }
@@ -149,7 +162,10 @@ impl Play {
                     Task::Handle(record) => (record.offset, false),
                     Task::WriteDeadLetter(letter) => (letter.record.offset, true),
                 };
-                assert!(self.tasks.insert(offset, (id, is_letter)).is_none(), "{offset} runs twice");
+                assert!(
+                    self.tasks.insert(offset, (id, is_letter)).is_none(),
+                    "{offset} runs twice"
+                );
             }
         }
     }
@@ -262,7 +278,8 @@ fn processor_02_retry_holds_its_key_but_no_handler() {
 
 #[test]
 fn processor_03_partition_pauses_at_each_bound() {
-    for waiting_limit in [WaitingLimit { records: 3, ..LIMIT }, WaitingLimit { bytes: 30, ..LIMIT }] {
+    for waiting_limit in [WaitingLimit { records: 3, ..LIMIT }, WaitingLimit { bytes: 30, ..LIMIT }]
+    {
         let mut play = Play::new(Rules { waiting_limit, ..rules() }, "abcde");
         let other = assign(&mut play.scheduler, 1);
         play.turn();
@@ -286,7 +303,11 @@ fn processor_03_partition_is_not_polled_while_enough_records_are_ready() {
 fn processor_19_waiting_record_does_not_keep_its_response() {
     let mut play = Play::new(rules(), "a");
     let response = bytes::Bytes::from(batch(1, Some(b"a")));
-    play.scheduler.add_records(play.reader, ConsumerRecords::for_test(1..2, response.clone()), play.now);
+    play.scheduler.add_records(
+        play.reader,
+        ConsumerRecords::for_test(1..2, response.clone()),
+        play.now,
+    );
     play.turn();
     assert!(!response.is_unique());
     play.now += PAUSE;
@@ -309,7 +330,10 @@ fn processor_20_handler_gets_a_moment_after_the_thread_was_held_up() {
     assert_eq!(play.scheduler.overdue_tasks(play.now).len(), 2);
     play.turn();
     play.succeed(&[0]);
-    assert_eq!((play.wait(), play.running(), play.stored), (Duration::from_millis(10), vec![], Some(1)));
+    assert_eq!(
+        (play.wait(), play.running(), play.stored),
+        (Duration::from_millis(10), vec![], Some(1))
+    );
 }
 
 #[test]
@@ -319,7 +343,10 @@ fn processor_04_revocation_finishes_up_to_the_highest_started_record() {
     play.revoke();
     play.succeed(&[2, 0, 1]);
     assert_eq!((play.running(), play.is_released), (vec![], false));
-    assert_eq!(play.complete_commit(Err(Error::from_code(ErrorCode::REBALANCE_IN_PROGRESS))), Some(3));
+    assert_eq!(
+        play.complete_commit(Err(Error::from_code(ErrorCode::REBALANCE_IN_PROGRESS))),
+        Some(3)
+    );
     play.wait();
     assert_eq!((play.complete_commit(Ok(())), play.is_released), (Some(3), true));
 }
@@ -340,7 +367,11 @@ fn processor_04_drain_does_not_wait_for_a_retry_after_its_deadline() {
     play.fail(1, HandlerError::retriable);
     play.revoke();
     play.succeed(&[0, 3]);
-    assert_eq!((play.running(), play.committing), (vec![], Some(Some(1))), "offset 2 would come again");
+    assert_eq!(
+        (play.running(), play.committing),
+        (vec![], Some(Some(1))),
+        "offset 2 would come again"
+    );
 }
 
 #[test]
@@ -356,8 +387,10 @@ fn processor_04_unconfirmed_last_commit_is_the_error_of_a_shutdown() {
 #[test]
 fn processor_04_fenced_commit_does_not_end_the_run() {
     let mut play = Play::new(rules(), "");
-    play.scheduler
-        .handle_event(ReaderEvent::Committed(Err(Error::from_code(ErrorCode::FENCED_INSTANCE_ID))), play.now);
+    play.scheduler.handle_event(
+        ReaderEvent::Committed(Err(Error::from_code(ErrorCode::FENCED_INSTANCE_ID))),
+        play.now,
+    );
     assert!(play.scheduler.wants_records(play.reader));
 }
 
@@ -373,7 +406,11 @@ fn processor_05_lost_partition_is_cancelled_without_a_commit() {
 fn processor_06_record_without_attempts_ends_the_run() {
     let mut play = Play::new(rules().with_timeout(PAUSE * 2), "ab");
     play.succeed(&[0]);
-    assert_eq!((play.wait(), play.running()), (PAUSE * 2, vec![]), "the timeout is the first failure");
+    assert_eq!(
+        (play.wait(), play.running()),
+        (PAUSE * 2, vec![]),
+        "the timeout is the first failure"
+    );
     play.wait();
     play.fail(1, HandlerError::retriable);
     assert_eq!(play.complete_commit(Ok(())), Some(1));
@@ -381,7 +418,8 @@ fn processor_06_record_without_attempts_ends_the_run() {
     assert_eq!((error.topic(), error.partition(), error.offset()), (Some("t"), Some(0), Some(1)));
     assert_eq!(
         error.to_string(),
-        "the record at offset 1 of t-0 failed on attempt 2, and the processor has no dead-letter topic: no money"
+        "the record at offset 1 of t-0 failed on attempt 2, and the processor has no dead-letter \
+         topic: no money"
     );
 }
 
@@ -390,7 +428,8 @@ fn processor_06_undecodable_batch_ends_the_run_at_its_offset() {
     let mut play = Play::new(rules(), "a");
     let mut damaged = batch(2, None);
     damaged[BATCH_HEADER_LEN] = 0xff;
-    let records = ConsumerRecords::for_test(1..4, [batch(1, None), damaged, batch(3, None)].concat());
+    let records =
+        ConsumerRecords::for_test(1..4, [batch(1, None), damaged, batch(3, None)].concat());
     play.scheduler.add_records(play.reader, records, play.now);
     play.turn();
     play.succeed(&[0, 1]);
@@ -423,9 +462,11 @@ fn processor_07_key_waits_for_its_dead_letter() {
 fn processor_07_refused_dead_letter_keeps_its_record_and_is_retried() {
     let mut play = Play::new(with_dead_letters(), "a");
     play.fail(0, HandlerError::permanent);
-    for code in
-        [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::INVALID_RECORD]
-    {
+    for code in [
+        ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        ErrorCode::MESSAGE_TOO_LARGE,
+        ErrorCode::INVALID_RECORD,
+    ] {
         play.complete(0, TaskOutcome::Written(Err(Error::from_code(code))));
         assert_eq!((play.running(), play.stored), (vec![], None), "{code}");
         assert!(play.wait() > Duration::ZERO, "{code}");
@@ -438,7 +479,10 @@ fn processor_07_refused_dead_letter_keeps_its_record_and_is_retried() {
 fn processor_07_closed_producer_of_the_dead_letters_ends_the_run() {
     let mut play = Play::new(with_dead_letters(), "a");
     play.fail(0, HandlerError::permanent);
-    play.complete(0, TaskOutcome::Written(Err(Error::new(ErrorKind::Closed, "the producer is closed"))));
+    play.complete(
+        0,
+        TaskOutcome::Written(Err(Error::new(ErrorKind::Closed, "the producer is closed"))),
+    );
     assert_eq!(play.complete_commit(Ok(())), None);
     assert_eq!((play.error().kind(), play.error().offset()), (ErrorKind::Closed, Some(0)));
 }
@@ -468,7 +512,8 @@ fn batches_12_name_of_a_bad_record_survives_a_dependency_and_other_errors() {
     use crate::{ConsumerRecord, dependency};
 
     let records = [("t", 0, 5), ("u", 1, 5), ("t", 1, 4), ("t", 1, 5)];
-    let records = records.map(|(topic, partition, offset)| ConsumerRecord::new(topic, partition, offset));
+    let records =
+        records.map(|(topic, partition, offset)| ConsumerRecord::new(topic, partition, offset));
     let named = || HandlerError::bad_record(&records[3], "no money");
     let call = || dependency(async { Err::<(), _>(named()) });
     for error in [
@@ -477,7 +522,10 @@ fn batches_12_name_of_a_bad_record_survives_a_dependency_and_other_errors() {
         wait(dependency(call())).unwrap_err().into(),
         Error::other(wait(call()).unwrap_err()).into(),
     ] {
-        assert_eq!((error.find_bad_record(&records), error.find_bad_record(&records[..3])), (Some(3), None));
+        assert_eq!(
+            (error.find_bad_record(&records), error.find_bad_record(&records[..3])),
+            (Some(3), None)
+        );
         assert!(error.is_permanent(), "{error}");
     }
 }
@@ -496,11 +544,16 @@ fn processor_13_unavailable_dependency_uses_no_attempt() {
     #[error("{0}")]
     struct Down(&'static str, #[source] crate::dependency::Unavailable);
 
-    let marked = |text| HandlerError::permanent(Error::other(Down(text, crate::dependency::Unavailable)));
+    let marked =
+        |text| HandlerError::permanent(Error::other(Down(text, crate::dependency::Unavailable)));
     let mut play = Play::new(with_dead_letters(), "aa");
-    for error in
-        [HandlerError::unavailable, marked, HandlerError::retriable, HandlerError::unavailable, marked]
-    {
+    for error in [
+        HandlerError::unavailable,
+        marked,
+        HandlerError::retriable,
+        HandlerError::unavailable,
+        marked,
+    ] {
         play.fail(0, error);
         assert_eq!((play.running(), play.stored), (vec![], None));
         assert_eq!(play.wait(), PAUSE);
@@ -510,7 +563,8 @@ fn processor_13_unavailable_dependency_uses_no_attempt() {
     assert_eq!(play.stored, Some(1));
 }
 
-/// Tries each error in one call and in two nested ones, and returns the result with `?`, as a permanent error, and inside another error.
+/// Tries each error in one call and in two nested ones, and returns the result with `?`, as a
+/// permanent error, and inside another error.
 #[tokio::test]
 async fn processor_13_only_a_permanent_error_blames_the_record_from_within_a_dependency() {
     use crate::dependency::{DependencyError, dependency};
@@ -528,7 +582,10 @@ async fn processor_13_only_a_permanent_error_blames_the_record_from_within_a_dep
             let call = || dependency(async { Err::<(), _>(create()) });
             for result in [call().await, dependency(call()).await] {
                 let error = wrap(result.unwrap_err());
-                assert_eq!((error.is_permanent(), error.is_unavailable()), (is_permanent, !is_permanent));
+                assert_eq!(
+                    (error.is_permanent(), error.is_unavailable()),
+                    (is_permanent, !is_permanent)
+                );
                 assert!(error.to_string().contains("the cause"), "{error}");
             }
         }
@@ -555,7 +612,8 @@ fn processor_13_outage_of_the_producer_is_recognised_within_any_error() {
         (ErrorCode::INVALID_RECORD, false),
         (ErrorCode::CORRUPT_MESSAGE, false),
     ] {
-        let cause = ProduceError::Refused { topic: "output".into(), partition: 0, code, message: None };
+        let cause =
+            ProduceError::Refused { topic: "output".into(), partition: 0, code, message: None };
         let error = HandlerError::from(Wrapper(Error::of_delivery(&cause, false)));
         assert_eq!(error.is_unavailable(), expected, "{code}");
     }
@@ -568,14 +626,17 @@ fn processor_13_ended_producer_ends_the_run_without_a_dead_letter() {
 
     use crate::ErrorCode;
 
-    let fatal =
-        (-1..150).map(|code| ProduceError::Fatal { code: Some(ErrorCode(code)), cause: "fatal".into() });
+    let fatal = (-1..150)
+        .map(|code| ProduceError::Fatal { code: Some(ErrorCode(code)), cause: "fatal".into() });
     for cause in fatal.chain([ProduceError::Closed, ProduceError::DriverLost]) {
         for wrap in [HandlerError::retriable, HandlerError::permanent] {
             let mut play = Play::new(with_dead_letters(), "aa");
             play.complete(0, TaskOutcome::Handled(Err(wrap(Error::of_delivery(&cause, false)))));
             assert_eq!((play.running(), play.complete_commit(Ok(()))), (vec![], None), "{cause}");
-            assert!(play.error().to_string().contains("all other records would fail too"), "{cause}");
+            assert!(
+                play.error().to_string().contains("all other records would fail too"),
+                "{cause}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Generated handlers in virtual time: fairness, the circuit breaker, the blame for timeouts, and the length of a drain.
+//! Generated handlers in virtual time: fairness, the circuit breaker, the blame for timeouts, and
+//! the length of a drain.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,7 +17,8 @@ const FOR_EVER: u64 = 1_000_000_000;
 const POLL_TIME_MAX: u64 = 5;
 const SEEDS: std::ops::Range<u64> = 0..12;
 
-/// A handler is a list of steps, and succeeds after the last one. All times in this file are milliseconds.
+/// A handler is a list of steps, and succeeds after the last one. All times in this file are
+/// milliseconds.
 #[derive(Clone, Copy, Debug)]
 enum HandlerStep {
     Wait(WaitCause, u64),
@@ -45,7 +47,8 @@ struct Service<H> {
     micros: u64,
     /// The keys of each partition, and how many of them are polled.
     logs: Vec<(Vec<u64>, i64)>,
-    /// The running handlers, by the time of their next poll and their task, with what they wait for.
+    /// The running handlers, by the time of their next poll and their task, with what they wait
+    /// for.
     running: BTreeMap<(u64, usize), (Call, VecDeque<HandlerStep>, WaitCause)>,
     calls: Vec<Call>,
     successes: Vec<Call>,
@@ -102,7 +105,8 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 return;
             }
             if !has_more {
-                let timeout = self.scheduler.next_timeout(self.instant()).min(at(end)) - Instant::ORIGIN;
+                let timeout =
+                    self.scheduler.next_timeout(self.instant()).min(at(end)) - Instant::ORIGIN;
                 let wake_at = self.running.keys().next().map_or(end, |(wake_at, _)| *wake_at);
                 self.now = wake_at.min(timeout.as_nanos().div_ceil(1_000_000) as u64).max(self.now);
             }
@@ -113,7 +117,8 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
     fn turn(&mut self) -> bool {
         let end_at = self.now + POLL_TIME_MAX;
         while self.now < end_at
-            && let Some(woken) = self.running.first_entry().filter(|first| first.key().0 <= self.now)
+            && let Some(woken) =
+                self.running.first_entry().filter(|first| first.key().0 <= self.now)
         {
             let ((_, task), (call, steps, _)) = woken.remove_entry();
             self.poll(TaskId(task), call, steps);
@@ -153,7 +158,9 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             has_committed |= matches!(action, Action::Reader(ReaderAction::CommitLast(_)));
             match action {
                 Action::Cancel(task) => self.running.retain(|(_, other), _| *other != task.0),
-                Action::Store(reader, position) => _ = self.stored.insert(reader.0, position.offset),
+                Action::Store(reader, position) => {
+                    _ = self.stored.insert(reader.0, position.offset)
+                }
                 Action::Reader(ReaderAction::Commit) => {
                     self.scheduler.handle_event(ReaderEvent::Committed(Ok(())), now);
                 }
@@ -173,9 +180,11 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
             let offsets = *polled..(*polled + 50).min(keys.len().try_into().unwrap());
             if !offsets.is_empty() && self.scheduler.wants_records(ReaderId(partition)) {
                 *polled = offsets.end;
-                let batches =
-                    offsets.clone().map(|offset| batch(offset, Some(&keys[offset as usize].to_be_bytes())));
-                let mut records = ConsumerRecords::for_test(offsets, Vec::from_iter(batches).concat());
+                let batches = offsets
+                    .clone()
+                    .map(|offset| batch(offset, Some(&keys[offset as usize].to_be_bytes())));
+                let mut records =
+                    ConsumerRecords::for_test(offsets, Vec::from_iter(batches).concat());
                 records.partition = partition.try_into().unwrap();
                 self.scheduler.add_records(ReaderId(partition), records, now);
                 has_fetched = true;
@@ -196,7 +205,12 @@ impl<H: FnMut(Call) -> Vec<HandlerStep>> Service<H> {
                 }
                 Some(Wait(cause, time)) => {
                     self.running.insert((self.now + time, task.0), (call, steps, cause));
-                    return self.scheduler.note_poll(task, &(began_at..self.instant()), call_end, cause);
+                    return self.scheduler.note_poll(
+                        task,
+                        &(began_at..self.instant()),
+                        call_end,
+                        cause,
+                    );
                 }
                 Some(Answer) => call_end = Some(CallEnd::Answer),
                 Some(Outage) => break Err(HandlerError::unavailable("the database is down")),
@@ -224,7 +238,8 @@ impl std::io::Write for &LogWriter {
 }
 
 fn log_of(run: impl FnOnce()) -> Vec<String> {
-    // While only one subscriber exists, tracing lets the thread of another test disable a call site for all threads.
+    // While only one subscriber exists, tracing lets the thread of another test disable a call site
+    // for all threads.
     let _second = tracing::Dispatch::new(tracing_subscriber::registry());
     let (sender, lines) = channel();
     tracing::subscriber::with_default(
@@ -236,18 +251,21 @@ fn log_of(run: impl FnOnce()) -> Vec<String> {
 
 /// Returns the given case, and then one for each seed.
 fn cases<T>(first: T, generate: impl Fn(&mut SmallRng) -> T) -> impl Iterator<Item = T> {
-    std::iter::once(first).chain(SEEDS.map(move |seed| generate(&mut SmallRng::seed_from_u64(seed))))
+    std::iter::once(first)
+        .chain(SEEDS.map(move |seed| generate(&mut SmallRng::seed_from_u64(seed))))
 }
 
-/// The timeouts open the circuit breaker. Its calls, one every 250 ms, then go to the first calls and the retries of each partition in turn.
+/// The timeouts open the circuit breaker. Its calls, one every 250 ms, then go to the first calls
+/// and the retries of each partition in turn.
 #[test]
 fn processor_14_healthy_records_wait_for_one_timeout_and_their_turn_beside_hanging_partitions() {
     for case in cases((100, 1, 5_000), |rng| {
         (rng.random_range(8..120), rng.random_range(1..5), rng.random_range(500..6_000))
     }) {
         let (concurrency, hanging, timeout) = case;
-        let handler =
-            |call: Call| vec![Wait(Dependency, if call.partition < hanging { FOR_EVER } else { 10 })];
+        let handler = |call: Call| {
+            vec![Wait(Dependency, if call.partition < hanging { FOR_EVER } else { 10 })]
+        };
         let mut service = Service::new(defaults(concurrency, Some(timeout)), handler);
         (0..hanging).for_each(|partition| service.produce(partition, 0..400));
         for key in 1..=450 {
@@ -258,14 +276,18 @@ fn processor_14_healthy_records_wait_for_one_timeout_and_their_turn_beside_hangi
         assert_eq!(service.successes.len(), 450, "{case:?}");
         let longest_wait =
             service.successes.iter().map(|call| call.started_at - call.key * 200).max().unwrap();
-        assert!(longest_wait <= timeout + 250 * (2 * hanging as u64 + 1), "{case:?}: {longest_wait}");
+        assert!(
+            longest_wait <= timeout + 250 * (2 * hanging as u64 + 1),
+            "{case:?}: {longest_wait}"
+        );
     }
 }
 
 #[test]
 fn processor_14_healthy_backlog_keeps_a_quarter_of_the_slots() {
     for cause in [OwnWork, Dependency] {
-        let handler = |call: Call| vec![Wait(cause, if call.partition == 0 { FOR_EVER } else { 100 })];
+        let handler =
+            |call: Call| vec![Wait(cause, if call.partition == 0 { FOR_EVER } else { 100 })];
         let mut service = Service::new(defaults(20, Some(2_000)), handler);
         (0..2).for_each(|partition| service.produce(partition, 0..5_000));
         service.run_until(30_000);
@@ -290,7 +312,11 @@ fn processor_15_dead_database_gets_few_calls_and_full_speed_returns() {
             .for_each(|partition| service.produce(partition, (0..2_000).map(|index| index % keys)));
         let log = log_of(|| service.run_until(returns_at + 5_000));
         let calls_in = |from, length| {
-            service.calls.iter().filter(|call| (from..from + length).contains(&call.started_at)).count()
+            service
+                .calls
+                .iter()
+                .filter(|call| (from..from + length).contains(&call.started_at))
+                .count()
         };
         assert!(calls_in(3_000, 10_000) < 100, "{case:?}: {}", calls_in(3_000, 10_000));
         assert_eq!(calls_in(returns_at + 4_000, 1_000), calls_in(2_000, 1_000), "{case:?}");
@@ -301,19 +327,20 @@ fn processor_15_dead_database_gets_few_calls_and_full_speed_returns() {
     }
 }
 
-/// Plays the rule of the book beside the scheduler. Each call ends at once, and fails if its tenant is down.
+/// Plays the rule of the book beside the scheduler. Each call ends at once, and fails if its tenant
+/// is down.
 #[test]
 fn processor_15_calls_are_limited_exactly_while_the_last_twenty_have_failed() {
-    let generate =
-        |rng: &mut SmallRng| (rng.random_range(1..4), rng.random_range(2..60), rng.random_range(100..900));
+    let generate = |rng: &mut SmallRng| {
+        (rng.random_range(1..4), rng.random_range(2..60), rng.random_range(100..900))
+    };
     for case in cases((1, 30, 900), generate) {
         let (partitions, healthy_step, records) = case;
-        let is_down = |call: &Call| !call.key.is_multiple_of(healthy_step) && call.started_at < 20_000;
-        let mut service =
-            Service::new(
-                defaults(100, None),
-                |call| if is_down(&call) { vec![Outage] } else { vec![Answer] },
-            );
+        let is_down =
+            |call: &Call| !call.key.is_multiple_of(healthy_step) && call.started_at < 20_000;
+        let mut service = Service::new(defaults(100, None), |call| {
+            if is_down(&call) { vec![Outage] } else { vec![Answer] }
+        });
         (0..partitions).for_each(|partition| service.produce(partition, 1..=records));
         service.run_until(23_000);
         let mut outages_in_a_row = 0;
@@ -328,11 +355,13 @@ fn processor_15_calls_are_limited_exactly_while_the_last_twenty_have_failed() {
     }
 }
 
-/// The handler skips some records without a call to the database. Records arrive all the time, so the partitions are not at their bounds.
+/// The handler skips some records without a call to the database. Records arrive all the time, so
+/// the partitions are not at their bounds.
 #[test]
 fn processor_15_records_that_need_no_database_do_not_close_the_breaker() {
-    let generate =
-        |rng: &mut SmallRng| (rng.random_range(1..7), rng.random_range(10..90), rng.random_range(0..30));
+    let generate = |rng: &mut SmallRng| {
+        (rng.random_range(1..7), rng.random_range(10..90), rng.random_range(0..30))
+    };
     for case in cases((6, 50, 2), generate) {
         let (partitions, skipped_percent, call_time) = case;
         let is_skipped = |call: &Call| call.key * 37 % 100 < skipped_percent;
@@ -340,14 +369,20 @@ fn processor_15_records_that_need_no_database_do_not_close_the_breaker() {
             if is_skipped(&call) {
                 return Vec::new();
             }
-            vec![Wait(Dependency, call_time), if call.started_at < 30_000 { Outage } else { Answer }]
+            vec![
+                Wait(Dependency, call_time),
+                if call.started_at < 30_000 { Outage } else { Answer },
+            ]
         });
         for key in 0..1_500 {
             service.produce(key as usize % partitions, [key]);
             service.run_until((key + 1) * 20);
         }
-        let calls =
-            service.calls.iter().filter(|call| !is_skipped(call) && call.started_at >= 10_000).count();
+        let calls = service
+            .calls
+            .iter()
+            .filter(|call| !is_skipped(call) && call.started_at >= 10_000)
+            .count();
         assert!(calls <= 20 * 4, "{case:?}: {calls} calls in 20 s");
         service.run_until(35_000);
         assert_eq!(service.successes.len(), 1_500, "{case:?}");
@@ -360,7 +395,10 @@ fn processor_15_handler_that_never_calls_a_dependency_closes_the_breaker() {
     for is_lost in [false, true] {
         let is_down = |call: Call| call.partition == 0 && call.started_at < 5_000;
         let mut service =
-            Service::new(defaults(10, None), |call| if is_down(call) { vec![Outage] } else { Vec::new() });
+            Service::new(
+                defaults(10, None),
+                |call| if is_down(call) { vec![Outage] } else { Vec::new() },
+            );
         service.produce(0, 0..100);
         service.run_until(5_000);
         assert!(service.scheduler.is_breaker_open());
@@ -404,19 +442,22 @@ fn processor_15_dead_tenant_causes_two_log_lines_a_minute() {
 fn processor_15_each_of_several_outages_gets_few_calls() {
     for time in cases(100, |rng| rng.random_range(50..1_000)) {
         let is_down = |call: &Call| call.started_at % 15_000 >= 5_000;
-        let handler = |call| if is_down(&call) { vec![Outage] } else { vec![Wait(Dependency, time), Answer] };
+        let handler =
+            |call| if is_down(&call) { vec![Outage] } else { vec![Wait(Dependency, time), Answer] };
         let mut service = Service::new(defaults(10, None), handler);
         (0..3).for_each(|partition| service.produce(partition, 0..2_000));
         service.run_until(45_000);
         let calls = service.calls.iter().filter(|call| is_down(call)).count();
-        // A handler from before an outage that succeeds during it closes the breaker too, which allows 20 more calls.
+        // A handler from before an outage that succeeds during it closes the breaker too, which
+        // allows 20 more calls.
         let ends = BTreeSet::from_iter(service.successes.iter().map(|call| call.started_at + time));
         let closings = ends.iter().filter(|end| *end % 15_000 >= 5_000).count();
         assert!(calls <= 3 * 61 + 21 * closings, "{time}: {calls} calls, {closings} closings");
     }
 }
 
-/// No handler ever succeeds: each record is bad, or its partition moves to another member during the outage.
+/// No handler ever succeeds: each record is bad, or its partition moves to another member during
+/// the outage.
 #[test]
 fn processor_15_breaker_closes_after_an_outage_without_a_success() {
     #[derive(Clone, Copy, Debug, PartialEq)]
@@ -429,12 +470,14 @@ fn processor_15_breaker_closes_after_an_outage_without_a_success() {
 
     let generate = |rng: &mut SmallRng| {
         let partitions = 0..rng.random_range(1..4);
-        let rebalances = partitions.map(|_| [Keeps, Revokes, Loses][rng.random_range(0..3)]).collect();
+        let rebalances =
+            partitions.map(|_| [Keeps, Revokes, Loses][rng.random_range(0..3)]).collect();
         (rng.random_range(20..500), rng.random_range(3_000..30_000), rebalances)
     };
     for case in cases((25, 4_000, vec![Keeps]), generate) {
         let (records, returns_at, ref rebalances) = case;
-        let handler = |call: Call| vec![if call.started_at < returns_at { Outage } else { Refusal }];
+        let handler =
+            |call: Call| vec![if call.started_at < returns_at { Outage } else { Refusal }];
         let mut service = Service::new(defaults(10, None), handler);
         (0..rebalances.len()).for_each(|partition| service.produce(partition, 0..records));
         service.run_until(3_000);
@@ -445,7 +488,9 @@ fn processor_15_breaker_closes_after_an_outage_without_a_success() {
                     .scheduler
                     .handle_event(ReaderEvent::Revoked(ReaderId(partition)), service.instant()),
                 Loses => {
-                    service.scheduler.handle_event(ReaderEvent::Lost(ReaderId(partition)), service.instant());
+                    service
+                        .scheduler
+                        .handle_event(ReaderEvent::Lost(ReaderId(partition)), service.instant());
                 }
             }
         }
@@ -474,11 +519,16 @@ fn processor_13_only_a_hang_in_the_own_work_makes_a_dead_letter() {
     };
     for steps in cases(vec![Wait(Dependency, 5)], |rng| vec![step(rng), step(rng), step(rng)]) {
         for (cause, dead_letters) in [(OwnWork, 1), (Dependency, 0)] {
-            let mut service =
-                Service::new(defaults(10, Some(1_000)), |_| [&steps[..], &[Wait(cause, FOR_EVER)]].concat());
+            let mut service = Service::new(defaults(10, Some(1_000)), |_| {
+                [&steps[..], &[Wait(cause, FOR_EVER)]].concat()
+            });
             service.produce(0, [0]);
             service.run_until(150_000);
-            assert_eq!(service.scheduler.counts().dead_letters, dead_letters, "{steps:?} {cause:?}");
+            assert_eq!(
+                service.scheduler.counts().dead_letters,
+                dead_letters,
+                "{steps:?} {cause:?}"
+            );
             assert!(service.calls.len() >= 5);
         }
     }
@@ -486,14 +536,16 @@ fn processor_13_only_a_hang_in_the_own_work_makes_a_dead_letter() {
 
 #[test]
 fn processor_13_slow_dependency_does_not_use_up_the_time_for_the_own_work() {
-    let mut service =
-        Service::new(defaults(10, Some(1_000)), |_| vec![Wait(Dependency, 990), Wait(OwnWork, 500)]);
+    let mut service = Service::new(defaults(10, Some(1_000)), |_| {
+        vec![Wait(Dependency, 990), Wait(OwnWork, 500)]
+    });
     service.produce(0, [0]);
     service.run_until(10_000);
     assert_eq!((service.calls.len(), service.successes.len()), (1, 1));
 }
 
-/// The own work and each call that waits stay within the timeout, but not their sum. A call that blocks cannot be interrupted.
+/// The own work and each call that waits stay within the timeout, but not their sum. A call that
+/// blocks cannot be interrupted.
 #[test]
 fn processor_13_good_record_succeeds_if_each_of_its_calls_is_answered() {
     let generate = |rng: &mut SmallRng| {
@@ -518,7 +570,9 @@ fn processor_13_good_record_succeeds_if_each_of_its_calls_is_answered() {
 #[test]
 fn processor_13_record_with_thousands_of_slow_calls_is_no_dead_letter() {
     for time in [2, 10, 999] {
-        for round in [&[Wait(Dependency, time), Answer][..], &[Block(time), Answer, Wait(OwnWork, 0)]] {
+        for round in
+            [&[Wait(Dependency, time), Answer][..], &[Block(time), Answer, Wait(OwnWork, 0)]]
+        {
             let mut service = Service::new(defaults(10, Some(1_000)), |_| round.repeat(3_000));
             service.produce(0, [0]);
             service.run_until(5_100 * time + 10_000);
@@ -533,7 +587,8 @@ fn processor_13_record_with_thousands_of_slow_calls_is_no_dead_letter() {
 
 #[test]
 fn processor_13_hang_after_very_many_calls_uses_no_attempt() {
-    let steps = [[Wait(Dependency, 1), Answer].repeat(1_500), vec![Wait(Dependency, FOR_EVER)]].concat();
+    let steps =
+        [[Wait(Dependency, 1), Answer].repeat(1_500), vec![Wait(Dependency, FOR_EVER)]].concat();
     let mut service = Service::new(defaults(10, Some(1_000)), |_| steps.clone());
     service.produce(0, [0]);
     service.run_until(30_000);
@@ -552,7 +607,11 @@ fn processor_13_blocked_thread_uses_no_attempt_of_others_and_is_logged() {
         service.produce(0, 0..=150);
         let log = log_of(|| service.run_until(200_000));
         let counts = service.scheduler.counts();
-        assert_eq!((counts.successes, counts.retries, counts.dead_letters), (150, 4, 1), "{case:?}");
+        assert_eq!(
+            (counts.successes, counts.retries, counts.dead_letters),
+            (150, 4, 1),
+            "{case:?}"
+        );
         assert!(log.iter().any(|line| line.contains("block the processor's thread")), "{log:?}");
     }
 }
@@ -565,15 +624,20 @@ fn processor_13_many_short_polls_use_no_attempt_of_others() {
         let mut service = Service::new(defaults(concurrency, Some(100)), handler);
         service.produce(0, 0..concurrency as u64);
         service.run_until(60_000);
-        assert_eq!((service.calls.len(), service.successes.len()), (concurrency, concurrency), "{case:?}");
+        assert_eq!(
+            (service.calls.len(), service.successes.len()),
+            (concurrency, concurrency),
+            "{case:?}"
+        );
     }
 }
 
 #[test]
 fn processor_13_hanging_handler_times_out_on_a_thread_that_is_always_busy() {
     for time in cases(2, |rng| rng.random_range(3..50)) {
-        let handler =
-            |call: Call| vec![if call.partition == 0 { Wait(OwnWork, FOR_EVER) } else { Block(time) }];
+        let handler = |call: Call| {
+            vec![if call.partition == 0 { Wait(OwnWork, FOR_EVER) } else { Block(time) }]
+        };
         let mut service = Service::new(defaults(10, Some(200)), handler);
         service.produce(0, [0]);
         service.produce(1, 0..10_000);
@@ -625,8 +689,9 @@ fn processor_16_shutdown_redelivers_only_behind_a_long_queue_and_logs_the_number
                 let rests = log.iter().filter_map(|line| Some(line.split_once(after)?.1));
                 rests.map(|rest| rest.split(' ').next().unwrap().parse::<i64>().unwrap()).sum()
             };
-            let started_until =
-                BTreeSet::from_iter(service.calls.iter().map(|call| (call.partition, call.offset + 1)));
+            let started_until = BTreeSet::from_iter(
+                service.calls.iter().map(|call| (call.partition, call.offset + 1)),
+            );
             let started_until = BTreeMap::from_iter(started_until).values().sum::<i64>();
             let committed = service.stored.values().sum::<i64>();
             let finished = i64::try_from(service.successes.len()).unwrap();
@@ -643,7 +708,8 @@ fn processor_16_shutdown_redelivers_only_behind_a_long_queue_and_logs_the_number
     assert!(redelivered > 0, "no case had a queue that was too long for its drain");
 }
 
-/// As with change data capture. The 1,000 waiting records have 50 keys, so 5,000 records take about 100 rounds of calls.
+/// As with change data capture. The 1,000 waiting records have 50 keys, so 5,000 records take about
+/// 100 rounds of calls.
 #[test]
 fn processor_03_twenty_records_in_a_row_for_each_key_use_fifty_slots() {
     for time in cases(200, |rng| rng.random_range(20..2_000)) {
@@ -678,11 +744,16 @@ fn processor_16_shutdown_after_a_short_outage_redelivers_nothing() {
         service.run_until(6_000);
         service.scheduler.handle_event(ReaderEvent::Stop(Ok(())), service.instant());
         service.run_until(FOR_EVER);
-        assert_eq!(service.stored.values().sum::<i64>() as usize, service.successes.len(), "{case:?}");
+        assert_eq!(
+            service.stored.values().sum::<i64>() as usize,
+            service.successes.len(),
+            "{case:?}"
+        );
     }
 }
 
-/// Each call that begins before the repair fails, some time later. So many calls are still on their way when the first one succeeds again.
+/// Each call that begins before the repair fails, some time later. So many calls are still on their
+/// way when the first one succeeds again.
 #[test]
 fn processor_21_incident_that_fails_every_record_makes_exactly_the_limit_of_dead_letters() {
     let generate = |rng: &mut SmallRng| {
@@ -705,27 +776,41 @@ fn processor_21_incident_that_fails_every_record_makes_exactly_the_limit_of_dead
 
         let log = log_of(|| service.run_until(3_100_000));
         let counts = service.scheduler.counts();
-        assert_eq!((counts.dead_letters, counts.successes), (limit.into(), (600 - limit).into()), "{case:?}");
-        let warnings = log.iter().filter(|line| line.contains("raise `max_dead_letters_in_a_row`")).count();
+        assert_eq!(
+            (counts.dead_letters, counts.successes),
+            (limit.into(), (600 - limit).into()),
+            "{case:?}"
+        );
+        let warnings =
+            log.iter().filter(|line| line.contains("raise `max_dead_letters_in_a_row`")).count();
         assert!((1..=51).contains(&warnings), "{case:?}: {warnings}");
     }
 }
 
-/// The steps alternate between the own work and answered calls, so that no single one of them is long.
+/// The steps alternate between the own work and answered calls, so that no single one of them is
+/// long.
 #[test]
 fn processor_23_call_without_a_timeout_is_cancelled_after_max_poll_interval_and_blames_no_record() {
     let endless = [Wait(Dependency, 900), Answer, Wait(OwnWork, 100)].repeat(1_000);
     for steps in [vec![Wait(OwnWork, FOR_EVER)], vec![Wait(Dependency, FOR_EVER)], endless] {
-        let handler = |call: Call| if call.started_at < 2_000_000 { steps.clone() } else { Vec::new() };
+        let handler =
+            |call: Call| if call.started_at < 2_000_000 { steps.clone() } else { Vec::new() };
         let mut service = Service::new(defaults(10, None).with_attempts(1), handler);
         service.produce(0, [0]);
         let log = log_of(|| service.run_until(3_000_000));
 
-        let gaps =
-            Vec::from_iter(service.calls.windows(2).map(|pair| pair[1].started_at - pair[0].started_at));
-        assert!(gaps.len() == 7 && gaps.iter().all(|gap| (300_000..=302_001).contains(gap)), "{gaps:?}");
+        let gaps = Vec::from_iter(
+            service.calls.windows(2).map(|pair| pair[1].started_at - pair[0].started_at),
+        );
+        assert!(
+            gaps.len() == 7 && gaps.iter().all(|gap| (300_000..=302_001).contains(gap)),
+            "{gaps:?}"
+        );
         assert_eq!((service.successes.len(), service.scheduler.counts().dead_letters), (1, 0));
-        assert!(log[0].contains("offset 0 of t-0") && log[0].contains("max.poll.interval.ms"), "{log:?}");
+        assert!(
+            log[0].contains("offset 0 of t-0") && log[0].contains("max.poll.interval.ms"),
+            "{log:?}"
+        );
     }
 }
 

@@ -37,7 +37,11 @@ pub(super) fn schedule(values: &SettingValues) -> SecurityResult<TokenSchedule> 
                 default.min_period.as_secs(),
                 900,
             )?,
-            buffer: values.seconds("sasl.login.refresh.buffer.seconds", default.buffer.as_secs(), 3600)?,
+            buffer: values.seconds(
+                "sasl.login.refresh.buffer.seconds",
+                default.buffer.as_secs(),
+                3600,
+            )?,
         },
         backoff: values.millis("sasl.login.retry.backoff.ms", 100)?,
         backoff_max: values.millis("sasl.login.retry.backoff.max.ms", 10_000)?,
@@ -52,12 +56,15 @@ pub(super) fn provider(
     values: &SettingValues,
     options: &mut JaasOptions,
 ) -> SecurityResult<AnyProvider<Token>> {
-    let url = values.text(ENDPOINT_URL).ok_or_else(|| {
-        SecurityError::new(format!(
-            "OAUTHBEARER needs {ENDPOINT_URL}: the URL of a token endpoint, or `file:PATH` for a file with a token"
+    let url =
+        values.text(ENDPOINT_URL).ok_or_else(|| {
+            SecurityError::new(format!(
+            "OAUTHBEARER needs {ENDPOINT_URL}: the URL of a token endpoint, or `file:PATH` for a \
+             file with a token"
         ))
-        .with_api_advice("Or use `Sasl::oauthbearer`. Unsecured tokens come only from `Token::unsecured_for_tests`.")
-    })?;
+        .with_api_advice("Or use `Sasl::oauthbearer`. Unsecured tokens come only from \
+            `Token::unsecured_for_tests`.")
+        })?;
     #[cfg(feature = "oidc")]
     return token_endpoint::provider(url, values, options);
     #[cfg(not(feature = "oidc"))]

@@ -31,7 +31,8 @@ pub(super) fn provider(
         .map(|(key, value)| (key["extension_".len()..].to_owned(), value.expose().clone()))
         .collect();
     validate_extensions(&extensions)?;
-    let retrievers = ["DefaultJwtRetriever", "ClientCredentialsJwtRetriever", "FileJwtRetriever", JWT_BEARER];
+    let retrievers =
+        ["DefaultJwtRetriever", "ClientCredentialsJwtRetriever", "FileJwtRetriever", JWT_BEARER];
     let is_jwt_bearer =
         values.class("sasl.oauthbearer.jwt.retriever.class", &retrievers)? == Some(JWT_BEARER);
     if let Some(path) = file_of(url) {
@@ -49,9 +50,13 @@ fn blocking_provider(
     AnyProvider::new(fetch, |fetch| unblock(move || fetch()))
 }
 
-/// Builds the HTTP client for the token endpoint. As in Java, the endpoint has its own `ssl.*` options. The trust store for the brokers
-/// does not count.
-fn http_client(url: &str, values: &SettingValues, options: &mut JaasOptions) -> SecurityResult<HttpClient> {
+/// Builds the HTTP client for the token endpoint. As in Java, the endpoint has its own `ssl.*`
+/// options. The trust store for the brokers does not count.
+fn http_client(
+    url: &str,
+    values: &SettingValues,
+    options: &mut JaasOptions,
+) -> SecurityResult<HttpClient> {
     let mut ssl = SslSettings::written_in(SslSettingsPlace::JaasOptions);
     for (key, value) in std::mem::take(options) {
         if !ssl.set(&key, value.expose())? {
@@ -82,8 +87,10 @@ fn endpoint(
     };
     let id = read(CLIENT_ID, "clientId").map(|id| id.expose().clone());
     let scope = read("sasl.oauthbearer.scope", "scope").map(|scope| scope.expose().clone());
-    let has_assertion =
-        values.text(ASSERTION_FILE).or(values.text("sasl.oauthbearer.assertion.claim.iss")).is_some();
+    let has_assertion = values
+        .text(ASSERTION_FILE)
+        .or(values.text("sasl.oauthbearer.assertion.claim.iss"))
+        .is_some();
     let grant = match (id, read(CLIENT_SECRET, "clientSecret")) {
         _ if is_jwt_bearer => Grant::JwtBearer(assertion(values)?),
         (id, _) if has_assertion => Grant::ClientAssertion(assertion(values)?, id),
@@ -92,7 +99,11 @@ fn endpoint(
             secret,
             is_url_encoded: values.boolean("sasl.oauthbearer.header.urlencode")?,
         },
-        _ => return Err(SecurityError::new(format!("{ENDPOINT_URL} needs {CLIENT_ID} and {CLIENT_SECRET}"))),
+        _ => {
+            return Err(SecurityError::new(format!(
+                "{ENDPOINT_URL} needs {CLIENT_ID} and {CLIENT_SECRET}"
+            )));
+        }
     };
     Ok(TokenEndpoint { http, grant, scope })
 }
@@ -101,16 +112,20 @@ fn assertion(values: &SettingValues) -> SecurityResult<Assertion> {
     if let Some(path) = values.text(ASSERTION_FILE) {
         return Ok(Assertion::File(path.into()));
     }
-    let missing = || SecurityError::new(format!("an assertion needs {ASSERTION_FILE} or {ASSERTION_KEY}"));
-    let claim =
-        |name| Some((name, values.text(&format!("sasl.oauthbearer.assertion.claim.{name}"))?.to_owned()));
+    let missing =
+        || SecurityError::new(format!("an assertion needs {ASSERTION_FILE} or {ASSERTION_KEY}"));
+    let claim = |name| {
+        Some((name, values.text(&format!("sasl.oauthbearer.assertion.claim.{name}"))?.to_owned()))
+    };
     let assertion = Assertion::Signed(AssertionSigner {
         algorithm: values
             .text("sasl.oauthbearer.assertion.algorithm")
             .unwrap_or("RS256")
             .to_ascii_uppercase(),
         key_file: values.text(ASSERTION_KEY).ok_or_else(missing)?.into(),
-        passphrase: values.text("sasl.oauthbearer.assertion.private.key.passphrase").map(Secret::from),
+        passphrase: values
+            .text("sasl.oauthbearer.assertion.private.key.passphrase")
+            .map(Secret::from),
         template_file: values.text("sasl.oauthbearer.assertion.template.file").map(PathBuf::from),
         claims: ["iss", "sub", "aud"].into_iter().filter_map(claim).collect(),
         valid_for: values.seconds("sasl.oauthbearer.assertion.claim.exp.seconds", 300, 86_400)?,

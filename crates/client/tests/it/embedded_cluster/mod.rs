@@ -62,14 +62,18 @@ async fn acknowledged_records_survive_their_leader() -> TestResult {
     for delivery in on_their_way.into_iter().chain(after) {
         tokio::time::timeout(LIMIT, delivery).await??;
     }
-    assert_ne!(cluster.leader("orders", 0), Some(killed), "a new leader must have acknowledged the records");
+    assert_ne!(
+        cluster.leader("orders", 0),
+        Some(killed),
+        "a new leader must have acknowledged the records"
+    );
     let expected: Vec<u32> = (0..1_500).collect();
     assert_eq!(read(&cluster.bootstrap(), 1_500).await?, expected, "each once, in order");
 
     cluster.restart(killed).await?;
     cluster.wait("a full ISR", |cluster| cluster.isr("orders", 0).len() == 3).await?;
-    // The acknowledged records are also on the broker that was killed first. Now it is the only one that
-    // runs.
+    // The acknowledged records are also on the broker that was killed first. Now it is the only one
+    // that runs.
     for id in cluster.broker_ids().into_iter().filter(|id| *id != killed) {
         cluster.stop(id).await?;
     }
@@ -110,7 +114,8 @@ async fn dead_controller_is_replaced_without_client_errors() -> TestResult {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn controlled_shutdown_moves_leaders_before_it_returns() -> TestResult {
     // The session timeout is so long that no election can have waited for it.
-    let cluster = EmbeddedCluster::builder().session_timeout(Duration::from_secs(3600)).start().await?;
+    let cluster =
+        EmbeddedCluster::builder().session_timeout(Duration::from_secs(3600)).start().await?;
     cluster.create_topic("orders", 1, 3).await?;
     let producer = producer(&cluster)?;
     for delivery in send(&producer, 0..100).await? {
@@ -132,7 +137,8 @@ async fn controlled_shutdown_moves_leaders_before_it_returns() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_for_a_paused_leader_are_written_once() -> TestResult {
-    let cluster = EmbeddedCluster::builder().session_timeout(Duration::from_millis(500)).start().await?;
+    let cluster =
+        EmbeddedCluster::builder().session_timeout(Duration::from_millis(500)).start().await?;
     cluster.create_topic_with("orders", 1, 3, &[("min.insync.replicas", "2")]).await?;
     let producer = Producer::builder(cluster.bootstrap())
         .set("acks", "all")
@@ -143,8 +149,8 @@ async fn records_for_a_paused_leader_are_written_once() -> TestResult {
     }
     let paused = cluster.leader("orders", 0).ok_or("no leader")?;
     cluster.pause(paused)?;
-    // The kernel accepts the bytes for the paused broker. When the broker continues, it reads them, but is no
-    // longer the leader.
+    // The kernel accepts the bytes for the paused broker. When the broker continues, it reads them,
+    // but is no longer the leader.
     let deliveries = send(&producer, 100..200).await?;
     cluster.wait("another leader", |cluster| cluster.leader("orders", 0) != Some(paused)).await?;
     cluster.resume(paused)?;
@@ -184,7 +190,8 @@ async fn connections_41_no_record_is_written_to_another_cluster() -> TestResult 
     producer.send(Record::to("orders").partition(healthy).value("b")).await?.await?;
     let error = sent.await.err().ok_or("written, but where?")?.to_string();
     let cause = format!(
-        "cannot connect to 127.0.0.1:{port}: this address leads to another broker, not to broker 2 of"
+        "cannot connect to 127.0.0.1:{port}: this address leads to another broker, not to broker \
+         2 of"
     );
     assert!(error.contains(&cause), "{error}");
     let admin = Admin::builder(other.bootstrap()).build()?;
@@ -197,18 +204,21 @@ async fn connections_41_no_record_is_written_to_another_cluster() -> TestResult 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_returns_acknowledged_records_after_a_failover() -> Result<(), Box<dyn std::error::Error>> {
+async fn cluster_returns_acknowledged_records_after_a_failover()
+-> Result<(), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::start().await?;
     cluster.create_topic("orders", 2, 3).await?;
     let producer = Producer::builder(cluster.bootstrap()).set("compression.type", "lz4").build()?;
-    let records =
-        [(1, "c"), (0, "a"), (0, "b")].map(|(id, value)| Record::to("orders").partition(id).value(value));
+    let records = [(1, "c"), (0, "a"), (0, "b")]
+        .map(|(id, value)| Record::to("orders").partition(id).value(value));
     producer.send_all(records).await?.all().await?;
     cluster.kill(cluster.leader("orders", 0).ok_or("no leader")?)?;
 
     let stored = cluster.records("orders").await?;
-    let stored: Vec<_> =
-        stored.iter().map(|record| (record.partition, record.offset, record.value.as_deref())).collect();
+    let stored: Vec<_> = stored
+        .iter()
+        .map(|record| (record.partition, record.offset, record.value.as_deref()))
+        .collect();
     assert_eq!(stored, [(0, 0, Some(&b"a"[..])), (0, 1, Some(b"b")), (1, 0, Some(b"c"))]);
     let unknown = cluster.records("missing").await.err().ok_or("records of a missing topic")?;
     assert_eq!(unknown.to_string(), "unknown topic `missing`: create it first");

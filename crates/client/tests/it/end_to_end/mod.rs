@@ -36,7 +36,9 @@ async fn read_all(
 ) -> Result<BTreeMap<i32, Vec<(String, String)>>, Box<dyn std::error::Error>> {
     let mut consumer = Consumer::builder(bootstrap).build()?;
     let partitions = consumer.partitions_for(topic).await?.into_iter();
-    consumer.assign(partitions.map(|p| (TopicPartition::new(topic, p.partition), StartAt::Beginning)))?;
+    consumer.assign(
+        partitions.map(|p| (TopicPartition::new(topic, p.partition), StartAt::Beginning)),
+    )?;
     let mut all: BTreeMap<i32, Vec<(String, String)>> = BTreeMap::new();
     let mut seen = 0;
     while seen < count {
@@ -45,7 +47,8 @@ async fn read_all(
         for record in &fetched {
             let record = record?;
             assert_eq!(record.offset, i64::try_from(partition.len())?);
-            let text = |bytes: Option<bytes::Bytes>| String::from_utf8(bytes.unwrap_or_default().to_vec());
+            let text =
+                |bytes: Option<bytes::Bytes>| String::from_utf8(bytes.unwrap_or_default().to_vec());
             partition.push((text(record.key)?, text(record.value)?));
             seen += 1;
         }
@@ -60,12 +63,15 @@ async fn acknowledged_records_keep_their_order_per_key() -> TestResult {
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         let (broker, _dir) = broker().await?;
         create(&broker.bootstrap(), "orders", 3).await?;
-        let producer = Producer::builder(broker.bootstrap()).set("compression.type", codec).build()?;
+        let producer =
+            Producer::builder(broker.bootstrap()).set("compression.type", codec).build()?;
         let mut deliveries = Vec::new();
         for i in 0..5_000 {
             let (key, value) = (format!("key-{}", i % 7), format!("value {i} of {codec}"));
-            deliveries
-                .push((key.clone(), producer.send(Record::to("orders").key(&key).value(&value)).await?));
+            deliveries.push((
+                key.clone(),
+                producer.send(Record::to("orders").key(&key).value(&value)).await?,
+            ));
         }
         producer.flush().await?;
         let mut partition_of = BTreeMap::new();
@@ -80,9 +86,13 @@ async fn acknowledged_records_keep_their_order_per_key() -> TestResult {
         let all = read_all(&broker.bootstrap(), "orders", 5_000).await?;
         for k in 0..7 {
             let key = format!("key-{k}");
-            let of_key =
-                all.values().flatten().filter(|(found, _)| *found == key).map(|(_, value)| value.clone());
-            let expected = (0..5_000).filter(|i| i % 7 == k).map(|i| format!("value {i} of {codec}"));
+            let of_key = all
+                .values()
+                .flatten()
+                .filter(|(found, _)| *found == key)
+                .map(|(_, value)| value.clone());
+            let expected =
+                (0..5_000).filter(|i| i % 7 == k).map(|i| format!("value {i} of {codec}"));
             assert!(of_key.eq(expected), "{codec}: {key} is not in order");
         }
         broker.shutdown().await?;
@@ -122,7 +132,8 @@ async fn accumulator_78_no_form_of_send_and_wait_lingers() -> TestResult {
             typed.send_and_wait(record, "typed").await?,
             typed.send_with_key_and_wait(record, "key", "keyed").await?,
             typed.send_tombstone_and_wait(record, "key").await?,
-            tokio::task::spawn_blocking(move || blocking.send_and_wait(record.value("blocking"))).await??,
+            tokio::task::spawn_blocking(move || blocking.send_and_wait(record.value("blocking")))
+                .await??,
         ];
         Ok::<_, Box<dyn std::error::Error>>(placed.map(|placed| placed.offset))
     };
@@ -144,8 +155,10 @@ async fn headers_timestamps_and_nulls_survive() -> TestResult {
         Header { key: "a", value: Some(&[0xff, 0xfe]) },
         Header { key: "b", value: None },
     ];
-    let record =
-        Record { value: None, ..Record::to("auto").key("k").timestamp(1_517_363_399_650).headers(&headers) };
+    let record = Record {
+        value: None,
+        ..Record::to("auto").key("k").timestamp(1_517_363_399_650).headers(&headers)
+    };
     let placed = producer.send(record).await?.await?;
     assert_eq!((placed.offset, placed.timestamp), (Some(0), 1_517_363_399_650));
 
@@ -160,7 +173,10 @@ async fn headers_timestamps_and_nulls_survive() -> TestResult {
     let found: Vec<_> =
         record.headers.iter().map(|h| (h.key.to_string_lossy().into_owned(), h.value)).collect();
     let expected = [("a", Some(&b"1"[..])), ("a", Some(&[0xff, 0xfe][..])), ("b", None)];
-    assert_eq!(found, expected.map(|(key, value)| (key.to_owned(), value.map(bytes::Bytes::from_static))));
+    assert_eq!(
+        found,
+        expected.map(|(key, value)| (key.to_owned(), value.map(bytes::Bytes::from_static)))
+    );
     producer.close(LIMIT).await?;
     Ok(())
 }
@@ -186,7 +202,10 @@ async fn producing_to_consumer_offsets_is_refused() -> TestResult {
     let producer = Producer::builder(broker.bootstrap()).build()?;
     let refused = producer.send(Record::to("__consumer_offsets").value("v")).await?.await;
     let error = refused.err().ok_or("a client wrote committed offsets")?.to_string();
-    assert!(error.contains("__consumer_offsets") && error.contains("INVALID_TOPIC_EXCEPTION"), "{error}");
+    assert!(
+        error.contains("__consumer_offsets") && error.contains("INVALID_TOPIC_EXCEPTION"),
+        "{error}"
+    );
     producer.close(LIMIT).await?;
     Ok(())
 }
@@ -209,7 +228,8 @@ async fn try_send_returns_the_error_of_an_unknown_partition() -> TestResult {
     create(&broker.bootstrap(), "t", 2).await?;
     let producer = Producer::builder(broker.bootstrap()).build()?;
     producer.send(Record::to("t").value("the topic is known from now on")).await?.await?;
-    let error = producer.try_send(Record::to("t").partition(2).value("v")).expect_err("there are two");
+    let error =
+        producer.try_send(Record::to("t").partition(2).value("v")).expect_err("there are two");
     assert_eq!((error.kind(), error.partition()), (ErrorKind::UnknownPartition, Some(2)));
     assert!(error.to_string().contains("[0, 2)"), "{error}");
     producer.close(LIMIT).await?;
@@ -222,9 +242,14 @@ async fn field_01_error_names_the_dead_bootstrap_address() -> TestResult {
     let socket = tokio::net::TcpSocket::new_v4()?;
     socket.bind(([127, 0, 0, 1], 0).into())?;
     // macOS drops the packets to a port that is bound, but does not listen. No program uses port 1.
-    let address = if cfg!(target_os = "linux") { socket.local_addr()? } else { ([127, 0, 0, 1], 1).into() };
+    let address =
+        if cfg!(target_os = "linux") { socket.local_addr()? } else { ([127, 0, 0, 1], 1).into() };
     let producer = Producer::builder(address.to_string()).set("max.block.ms", "3000").build()?;
-    let error = producer.send(Record::to("t").value("v")).await.expect_err("no process listens").to_string();
+    let error = producer
+        .send(Record::to("t").value("v"))
+        .await
+        .expect_err("no process listens")
+        .to_string();
     assert!(error.contains(&address.to_string()), "the address is missing: {error}");
     assert!(error.contains("refused"), "the cause is missing: {error}");
     producer.close(Duration::ZERO).await?;
@@ -233,8 +258,10 @@ async fn field_01_error_names_the_dead_bootstrap_address() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn field_08_producer_is_built_without_dns() -> TestResult {
-    let producer = Producer::builder("no-such-host.invalid:9092").set("max.block.ms", "300").build()?;
-    let error = producer.send(Record::to("t").value("v")).await.expect_err("no such host").to_string();
+    let producer =
+        Producer::builder("no-such-host.invalid:9092").set("max.block.ms", "300").build()?;
+    let error =
+        producer.send(Record::to("t").value("v")).await.expect_err("no such host").to_string();
     assert!(error.contains("no-such-host.invalid"), "{error}");
     producer.close(Duration::ZERO).await?;
     Ok(())
@@ -259,7 +286,10 @@ async fn offset_out_of_range_error_has_the_valid_range() -> TestResult {
     consumer.assign([(TopicPartition::new("t", 0), StartAt::Offset(7))])?;
     let error = tokio::time::timeout(LIMIT, consumer.poll()).await?.expect_err("out of range");
     assert_eq!((error.kind(), error.offset()), (ErrorKind::OffsetOutOfRange, Some(7)));
-    assert_eq!(error.to_string(), "offset 7 of t-0 is not in the log; the log starts at 0 and ends at 1");
+    assert_eq!(
+        error.to_string(),
+        "offset 7 of t-0 is not in the log; the log starts at 0 and ends at 1"
+    );
     producer.close(LIMIT).await?;
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Batch handlers on the embedded cluster. The model of the core's `Batcher` tests their rules in virtual time.
+//! Batch handlers on the embedded cluster. The model of the core's `Batcher` tests their rules in
+//! virtual time.
 
 use std::cell::RefCell;
 use std::future::pending;
@@ -12,7 +13,8 @@ use tokio::time::timeout;
 
 use super::*;
 
-const QUICK_RETRY: Backoff = Backoff::exponential(Duration::from_millis(1)).max_pause(Duration::ZERO);
+const QUICK_RETRY: Backoff =
+    Backoff::exponential(Duration::from_millis(1)).max_pause(Duration::ZERO);
 
 /// A cluster with the topics `t` and `dlq`.
 struct Fixture {
@@ -27,7 +29,8 @@ impl Fixture {
         numbers: std::ops::Range<i32>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let builder = EmbeddedCluster::builder().brokers(1).configure(|config| {
-            config.groups.consumer.heartbeat_interval = BoundedTime::fixed(Duration::from_millis(100));
+            config.groups.consumer.heartbeat_interval =
+                BoundedTime::fixed(Duration::from_millis(100));
             config.groups.consumer.assignment_interval = BoundedTime::fixed(Duration::ZERO);
         });
         let cluster = builder.start().await?;
@@ -41,10 +44,15 @@ impl Fixture {
 
     /// Sends these numbers to the partitions in turn.
     async fn produce(&self, numbers: std::ops::Range<i32>) -> TestResult {
-        let producer = Producer::builder(self.cluster.bootstrap()).set("linger.ms", "60000").build()?;
+        let producer =
+            Producer::builder(self.cluster.bootstrap()).set("linger.ms", "60000").build()?;
         for number in numbers {
             let value = number.to_string();
-            drop(producer.send(Record::to("t").partition(number % self.partitions).value(&value)).await?);
+            drop(
+                producer
+                    .send(Record::to("t").partition(number % self.partitions).value(&value))
+                    .await?,
+            );
         }
         Ok(producer.close(LIMIT).await?)
     }
@@ -78,7 +86,11 @@ impl Fixture {
 fn batches_of(builder: GroupConsumerBuilder, max_records: usize) -> milena::Result<BatchProcessor> {
     let mut consumer = builder.build()?;
     consumer.subscribe(["t"])?;
-    Ok(consumer.process_batches().max_records(max_records).max_wait(LIMIT * 10).drain_timeout(LIMIT))
+    Ok(consumer
+        .process_batches()
+        .max_records(max_records)
+        .max_wait(LIMIT * 10)
+        .drain_timeout(LIMIT))
 }
 
 fn numbers_of(records: &[ConsumerRecord]) -> Result<Vec<i32>, BoxError> {
@@ -95,7 +107,8 @@ impl Drop for DropSignal<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_01_batches_span_partitions_in_order_and_the_last_one_ends_at_its_wait() -> TestResult {
+async fn batches_01_batches_span_partitions_in_order_and_the_last_one_ends_at_its_wait()
+-> TestResult {
     let fixture = Fixture::start(3, 0..90).await?;
     let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
     let processor = fixture.processor(40)?.max_wait(Duration::from_secs(2));
@@ -130,8 +143,13 @@ async fn batches_02_commit_covers_neither_the_running_batch_nor_the_next() -> Te
         .run(async |records| if records[0].offset == 10 { pending().await } else { Ok(()) });
     let commit = async {
         let counts = || {
-            ["records-succeeded-total", "records-in-progress", "records-waiting", "partitions-paused"]
-                .map(|name| control.metrics().get(name))
+            [
+                "records-succeeded-total",
+                "records-in-progress",
+                "records-waiting",
+                "partitions-paused",
+            ]
+            .map(|name| control.metrics().get(name))
         };
         wait_until(|| counts() == [10.0, 10.0, 10.0, 1.0].map(Some)).await?;
         TestResult::Ok(control.commit().await?)
@@ -144,8 +162,12 @@ async fn batches_02_commit_covers_neither_the_running_batch_nor_the_next() -> Te
     Ok(())
 }
 
-/// No batch ever fills, so only the rebalance and the shutdown can flush. The test also shows that a run can be spawned.
-async fn check_that_rebalance_and_shutdown_repeat_nothing(setting: &str, value: &str) -> TestResult {
+/// No batch ever fills, so only the rebalance and the shutdown can flush. The test also shows that
+/// a run can be spawned.
+async fn check_that_rebalance_and_shutdown_repeat_nothing(
+    setting: &str,
+    value: &str,
+) -> TestResult {
     let fixture = Fixture::start(4, 0..40).await?;
     let (stored, stop) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Semaphore::new(0)));
     let start = || {
@@ -191,8 +213,11 @@ async fn batches_03_eager_rebalance_repeats_nothing() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_03_cooperative_rebalance_repeats_nothing() -> TestResult {
-    check_that_rebalance_and_shutdown_repeat_nothing("partition.assignment.strategy", "cooperative-sticky")
-        .await
+    check_that_rebalance_and_shutdown_repeat_nothing(
+        "partition.assignment.strategy",
+        "cooperative-sticky",
+    )
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -218,7 +243,8 @@ async fn batches_03_shutdown_cancels_a_hanging_call_and_commits_what_is_finished
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_moved() -> TestResult {
+async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_moved() -> TestResult
+{
     let fixture = Fixture::start(2, 0..10).await?;
     let member = || fixture.member().set("group.protocol", "consumer");
     let (called, batches) = (Semaphore::new(0), RefCell::new(Vec::new()));
@@ -245,7 +271,10 @@ async fn batches_04_retry_after_a_revocation_leaves_out_the_partition_that_has_m
     let moved = moved.map_err(|error| error.to_string())?;
     let batches = batches.into_inner();
     let [_, retried] = &batches[..] else { return Err(format!("{batches:?}").into()) };
-    assert!(retried.len() == 5 && retried.iter().all(|number| number % 2 == retried[0] % 2), "{retried:?}");
+    assert!(
+        retried.len() == 5 && retried.iter().all(|number| number % 2 == retried[0] % 2),
+        "{retried:?}"
+    );
     assert!(moved[0].offset == 0 && moved[0].partition != retried[0] % 2, "{moved:?}");
     Ok(())
 }
@@ -285,20 +314,31 @@ async fn batches_04_lost_partition_cancels_the_call_and_its_records_come_again()
 #[tokio::test(flavor = "multi_thread")]
 async fn batches_05_outage_repeats_the_records_and_keeps_the_membership() -> TestResult {
     let fixture = Fixture::start(1, 0..10).await?;
-    let mut consumer =
-        fixture.member().set("heartbeat.interval.ms", "50").set("max.poll.interval.ms", "2000").build()?;
+    let mut consumer = fixture
+        .member()
+        .set("heartbeat.interval.ms", "50")
+        .set("max.poll.interval.ms", "2000")
+        .build()?;
     consumer.subscribe(["t"])?;
-    let processor = consumer.process_batches().max_records(10).max_wait(LIMIT).retry(QUICK_RETRY.attempts(1));
+    let processor =
+        consumer.process_batches().max_records(10).max_wait(LIMIT).retry(QUICK_RETRY.attempts(1));
     let (control, done, calls) = (processor.control(), Notify::new(), RefCell::new(Vec::new()));
-    let run = processor.dead_letter(&fixture.producer, "dlq").run_until(done.notified(), async |records| {
-        let is_open = control.metrics().get("circuit-breaker-open") == Some(1.0);
-        calls.borrow_mut().push((records[0].offset, control.group_metadata().generation, is_open));
-        if calls.borrow().len() < 30 {
-            milena::dependency(async { Err::<(), _>("the database is down") }).await?;
-        }
-        done.notify_one();
-        Ok(())
-    });
+    let run = processor.dead_letter(&fixture.producer, "dlq").run_until(
+        done.notified(),
+        async |records| {
+            let is_open = control.metrics().get("circuit-breaker-open") == Some(1.0);
+            calls.borrow_mut().push((
+                records[0].offset,
+                control.group_metadata().generation,
+                is_open,
+            ));
+            if calls.borrow().len() < 30 {
+                milena::dependency(async { Err::<(), _>("the database is down") }).await?;
+            }
+            done.notify_one();
+            Ok(())
+        },
+    );
     timeout(LIMIT, run).await??;
     let calls = calls.into_inner();
     let generation = calls[0].1;
@@ -311,8 +351,10 @@ async fn batches_05_outage_repeats_the_records_and_keeps_the_membership() -> Tes
 async fn batches_05_timeout_in_a_dependency_halves_the_batch_and_blames_no_record() -> TestResult {
     let fixture = Fixture::start(1, 0..4).await?;
     let (done, batches) = (Notify::new(), RefCell::new(Vec::new()));
-    let processor =
-        fixture.processor(4)?.retry(QUICK_RETRY.attempts(1)).handler_timeout(Duration::from_millis(20));
+    let processor = fixture
+        .processor(4)?
+        .retry(QUICK_RETRY.attempts(1))
+        .handler_timeout(Duration::from_millis(20));
     let run = processor.run_until(done.notified(), async |records| {
         batches.borrow_mut().push(numbers_of(&records)?);
         if batches.borrow().len() <= 4 {
@@ -329,31 +371,41 @@ async fn batches_05_timeout_in_a_dependency_halves_the_batch_and_blames_no_recor
 
 /// Four records are bad, each in its own way.
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_letter() -> TestResult {
+async fn batches_06_each_good_record_is_stored_once_and_each_bad_one_is_a_dead_letter() -> TestResult
+{
     const BAD: [i32; 4] = [0, 77, 78, 199];
     let fixture = Fixture::start(2, 0..200).await?;
     let (called, stored) = (Notify::new(), RefCell::new(Vec::new()));
-    let processor =
-        fixture.processor(200)?.retry(QUICK_RETRY.attempts(2)).handler_timeout(Duration::from_millis(20));
+    let processor = fixture
+        .processor(200)?
+        .retry(QUICK_RETRY.attempts(2))
+        .handler_timeout(Duration::from_millis(20));
     let control = processor.control();
-    let run = processor.dead_letter(&fixture.producer, "dlq").run_until(called.notified(), async |records| {
-        called.notify_one();
-        let numbers = numbers_of(&records)?;
-        match BAD.iter().position(|bad| numbers.contains(bad)) {
-            Some(0) => return Err(HandlerError::permanent("the record is invalid")),
-            Some(1) => return Err("a constraint is violated".into()),
-            Some(2) => panic!("part of a test"),
-            Some(_) => pending().await,
-            None => stored.borrow_mut().extend(numbers),
-        }
-        Ok(())
-    });
+    let run = processor.dead_letter(&fixture.producer, "dlq").run_until(
+        called.notified(),
+        async |records| {
+            called.notify_one();
+            let numbers = numbers_of(&records)?;
+            match BAD.iter().position(|bad| numbers.contains(bad)) {
+                Some(0) => return Err(HandlerError::permanent("the record is invalid")),
+                Some(1) => return Err("a constraint is violated".into()),
+                Some(2) => panic!("part of a test"),
+                Some(_) => pending().await,
+                None => stored.borrow_mut().extend(numbers),
+            }
+            Ok(())
+        },
+    );
     timeout(LIMIT, run).await??;
     let mut stored = stored.into_inner();
     stored.sort_unstable();
     assert_eq!(stored, Vec::from_iter((0..200).filter(|number| !BAD.contains(number))));
-    assert_eq!((fixture.committed().await?, fixture.dead_letters().await?), (vec![100, 100], BAD.to_vec()));
-    let totals = ["records-succeeded-total", "dead-letters-total"].map(|name| control.metrics().get(name));
+    assert_eq!(
+        (fixture.committed().await?, fixture.dead_letters().await?),
+        (vec![100, 100], BAD.to_vec())
+    );
+    let totals =
+        ["records-succeeded-total", "dead-letters-total"].map(|name| control.metrics().get(name));
     assert_eq!(totals, [Some(196.0), Some(4.0)]);
     Ok(())
 }
@@ -369,8 +421,12 @@ async fn batches_12_error_that_names_its_record_spares_the_search() -> TestResul
         sizes.borrow_mut().push(batch.len());
         let validate = async {
             match batch.iter().find(|record| [11, 15].contains(&record.offset)) {
-                Some(record) if record.offset == 11 => Err(HandlerError::bad_record(record, "no money")),
-                Some(_) => Err(HandlerError::bad_record(&ConsumerRecord::new("t", 1, 15), "no money")),
+                Some(record) if record.offset == 11 => {
+                    Err(HandlerError::bad_record(record, "no money"))
+                }
+                Some(_) => {
+                    Err(HandlerError::bad_record(&ConsumerRecord::new("t", 1, 15), "no money"))
+                }
                 None => Ok(()),
             }
         };
@@ -378,15 +434,23 @@ async fn batches_12_error_that_names_its_record_spares_the_search() -> TestResul
     });
     timeout(LIMIT, run).await??;
     assert_eq!(sizes.into_inner(), [16, 11, 1, 4, 2, 2, 1, 1]);
-    assert_eq!((fixture.committed().await?, fixture.dead_letters().await?), (vec![16], vec![11, 15]));
+    assert_eq!(
+        (fixture.committed().await?, fixture.dead_letters().await?),
+        (vec![16], vec![11, 15])
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn batches_07_bad_record_without_a_dead_letter_topic_ends_the_run_at_its_offset() -> TestResult {
+async fn batches_07_bad_record_without_a_dead_letter_topic_ends_the_run_at_its_offset() -> TestResult
+{
     let fixture = Fixture::start(1, 0..20).await?;
     let run = fixture.processor(10)?.run(async |records| {
-        if numbers_of(&records)?.contains(&7) { Err(HandlerError::permanent("no money")) } else { Ok(()) }
+        if numbers_of(&records)?.contains(&7) {
+            Err(HandlerError::permanent("no money"))
+        } else {
+            Ok(())
+        }
     });
     let error = timeout(LIMIT, run).await?.expect_err("the record is bad");
     assert_eq!((error.offset(), fixture.committed().await?), (Some(7), vec![7]));

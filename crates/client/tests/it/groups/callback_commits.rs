@@ -1,4 +1,5 @@
-//! A loop that shares its open batch with `revoked`: the callback continues while the loop does other work, and no commit overtakes it.
+//! A loop that shares its open batch with `revoked`: the callback continues while the loop does
+//! other work, and no commit overtakes it.
 
 use std::pin::pin;
 
@@ -30,17 +31,23 @@ fn is_write_error(error: &Error) -> bool {
     error.downcast_ref::<std::fmt::Error>().is_some()
 }
 
-/// The control that the batch keeps for its commits. Without one, the callback commits through its argument.
+/// The control that the batch keeps for its commits. Without one, the callback commits through its
+/// argument.
 type SharedBatch = Arc<tokio::sync::Mutex<Option<GroupControl>>>;
 
-/// Holds the lock of the batch while it writes, and then commits. Once the test has stopped listening, its writes succeed at once.
+/// Holds the lock of the batch while it writes, and then commits. Once the test has stopped
+/// listening, its writes succeed at once.
 struct FlushOnRevoke {
     batch: SharedBatch,
     writes: mpsc::UnboundedSender<PendingWrite>,
 }
 
 impl RebalanceListener for FlushOnRevoke {
-    async fn revoked(&mut self, control: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        _: &[TopicPartition],
+    ) -> milena::Result<()> {
         let batch = self.batch.lock().await;
         let (result, written) = oneshot::channel();
         drop(self.writes.send(PendingWrite { control: control.clone(), result }));
@@ -49,7 +56,8 @@ impl RebalanceListener for FlushOnRevoke {
     }
 }
 
-/// A member that has polled five records from each of two partitions, and is about to give one partition to another member.
+/// A member that has polled five records from each of two partitions, and is about to give one
+/// partition to another member.
 struct BatchingMember {
     consumer: GroupConsumer,
     records: Vec<ConsumerRecord>,
@@ -63,7 +71,8 @@ impl BatchingMember {
         produce(broker, 2, 0..10).await?;
         let (batch, (sender, writes)) = (SharedBatch::default(), mpsc::unbounded_channel());
         let listener = FlushOnRevoke { batch: Arc::clone(&batch), writes: sender };
-        let mut consumer = builder.set("group.protocol", "consumer").rebalance_listener(listener).build()?;
+        let mut consumer =
+            builder.set("group.protocol", "consumer").rebalance_listener(listener).build()?;
         consumer.subscribe(["t"])?;
         let mut records = Vec::new();
         while records.len() < 10 {
@@ -72,7 +81,8 @@ impl BatchingMember {
             }
         }
         // A single poll makes the other member join. It never reads or commits.
-        let mut other = member(broker).set("group.protocol", "consumer").auto_commit(false).build()?;
+        let mut other =
+            member(broker).set("group.protocol", "consumer").auto_commit(false).build()?;
         other.subscribe(["t"])?;
         assert!(timeout(Duration::ZERO, other.poll()).await.is_err());
         Ok(Self { consumer, records, batch, writes, other })
@@ -87,7 +97,8 @@ impl BatchingMember {
         next_write(&mut self.writes, self.consumer.poll()).await
     }
 
-    /// Waits until the callback has released the batch. The runtime has only one thread, so the callback has then ended.
+    /// Waits until the callback has released the batch. The runtime has only one thread, so the
+    /// callback has then ended.
     async fn wait_for_callback(&self) -> TestResult {
         drop(timeout(LIMIT, self.batch.lock()).await?);
         Ok(())
@@ -111,7 +122,10 @@ async fn committed_records(observer: &GroupConsumer) -> Fallible<i64> {
 }
 
 /// Commits in each way that a control offers.
-async fn commit_in_every_way(control: &GroupControl, record: &ConsumerRecord) -> [milena::Result<()>; 4] {
+async fn commit_in_every_way(
+    control: &GroupControl,
+    record: &ConsumerRecord,
+) -> [milena::Result<()>; 4] {
     [
         control.commit().await,
         control.commit_async().await,
@@ -144,7 +158,8 @@ async fn listener_01_callback_continues_while_a_poll_is_kept_but_not_awaited() -
 }
 
 #[tokio::test]
-async fn listener_01_stream_returns_the_error_of_a_callback_that_ended_in_the_background() -> TestResult {
+async fn listener_01_stream_returns_the_error_of_a_callback_that_ended_in_the_background()
+-> TestResult {
     let (broker, _dir) = broker(2).await?;
     let mut sink = BatchingMember::without_auto_commit(&broker).await?;
     let mut stream = sink.consumer.stream();
@@ -164,7 +179,8 @@ fn listener_01_blocking_consumer_runs_its_callbacks_inside_a_runtime() -> TestRe
     let blocked = tokio::runtime::Builder::new_current_thread().build()?;
     let _entered = blocked.enter();
     let listener = Listener { start: StartAt::Beginning, events: Arc::default() };
-    let builder = milena::blocking::Consumer::builder(broker.bootstrap()).group("g").auto_commit(false);
+    let builder =
+        milena::blocking::Consumer::builder(broker.bootstrap()).group("g").auto_commit(false);
     let mut consumer = builder.rebalance_listener(listener).build()?;
     consumer.subscribe(["t"])?;
     consumer.poll()?.ok_or("closed")?;
@@ -207,7 +223,8 @@ async fn listener_02_transaction_cannot_take_offsets_while_a_callback_runs() -> 
 }
 
 #[tokio::test]
-async fn listener_02_commits_return_the_error_of_a_callback_until_poll_has_returned_it() -> TestResult {
+async fn listener_02_commits_return_the_error_of_a_callback_until_poll_has_returned_it()
+-> TestResult {
     let (broker, _dir) = broker(2).await?;
     let mut sink = BatchingMember::without_auto_commit(&broker).await?;
     sink.poll_until_write().await?.fail();
@@ -254,7 +271,10 @@ async fn listener_03_control_of_an_earlier_callback_has_no_privilege() -> TestRe
     let earlier = write.control.clone();
     write.succeed();
     let _write = next_write(&mut sink.writes, sink.consumer.unsubscribe()).await?;
-    assert_eq!(earlier.commit().await.map_err(|error| error.kind()), Err(ErrorKind::RebalanceInProgress));
+    assert_eq!(
+        earlier.commit().await.map_err(|error| error.kind()),
+        Err(ErrorKind::RebalanceInProgress)
+    );
     Ok(())
 }
 
@@ -272,7 +292,8 @@ async fn listener_04_close_waits_for_the_running_callback() -> TestResult {
     Ok(())
 }
 
-/// Both run `revoked` once more, for the partition that the member has kept. That call finds an empty batch, and commits.
+/// Both run `revoked` once more, for the partition that the member has kept. That call finds an
+/// empty batch, and commits.
 #[tokio::test]
 async fn listener_04_close_and_unsubscribe_commit_nothing_after_a_failed_callback() -> TestResult {
     for closes in [true, false] {
@@ -280,8 +301,11 @@ async fn listener_04_close_and_unsubscribe_commit_nothing_after_a_failed_callbac
         let mut sink = BatchingMember::without_auto_commit(&broker).await?;
         sink.poll_until_write().await?.fail();
         sink.writes.close();
-        let result =
-            if closes { sink.consumer.close(LIMIT).await } else { sink.consumer.unsubscribe().await };
+        let result = if closes {
+            sink.consumer.close(LIMIT).await
+        } else {
+            sink.consumer.unsubscribe().await
+        };
         assert!(result.as_ref().is_err_and(is_write_error), "{result:?}");
         assert_eq!(committed_records(&sink.other).await?, 0);
     }

@@ -8,11 +8,19 @@ use super::*;
 struct FailingListener;
 
 impl RebalanceListener for FailingListener {
-    async fn assigned(&mut self, control: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
+    async fn assigned(
+        &mut self,
+        control: &GroupControl,
+        _: &[TopicPartition],
+    ) -> milena::Result<()> {
         control.pause(&TopicPartition::new("assigned", 0))
     }
 
-    async fn revoked(&mut self, control: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        _: &[TopicPartition],
+    ) -> milena::Result<()> {
         control.pause(&TopicPartition::new("revoked", 0))
     }
 }
@@ -23,8 +31,12 @@ async fn consumer_70_first_error_is_returned_after_the_rebalance() -> TestResult
     produce(&broker, 1, 0..1).await?;
     let mut consumer = member(&broker).rebalance_listener(FailingListener).build()?;
     consumer.subscribe(["t"])?;
-    let error = tokio::time::timeout(LIMIT, consumer.poll()).await?.expect_err("both callbacks fail");
-    assert_eq!((error.topic(), consumer.control().group_metadata().generation), (Some("revoked"), 1));
+    let error =
+        tokio::time::timeout(LIMIT, consumer.poll()).await?.expect_err("both callbacks fail");
+    assert_eq!(
+        (error.topic(), consumer.control().group_metadata().generation),
+        (Some("revoked"), 1)
+    );
     assert_eq!(read(&mut consumer, 1).await?, [0]);
     Ok(broker.shutdown().await?)
 }
@@ -35,15 +47,21 @@ async fn consumer_50_older_instance_is_fenced_and_cannot_commit() -> TestResult 
     produce(&broker, 1, 0..1).await?;
     let instance = || member(&broker).set("group.instance.id", "i").auto_commit(false);
     let listener = Listener { start: StartAt::Beginning, events: Arc::default() };
-    let (mut older, mut newer) = (instance().rebalance_listener(listener).build()?, instance().build()?);
+    let (mut older, mut newer) =
+        (instance().rebalance_listener(listener).build()?, instance().build()?);
     for consumer in [&mut older, &mut newer] {
         consumer.subscribe(["t"])?;
         read(consumer, 1).await?;
     }
-    assert!(older.commit().await.is_err() && newer.control().committed([first()]).await?.is_empty());
+    assert!(
+        older.commit().await.is_err() && newer.control().committed([first()]).await?.is_empty()
+    );
     // consumer_68: `lost` calls `revoked`, whose commit fails.
     for kind in [ErrorKind::CommitFailed, ErrorKind::Fenced, ErrorKind::Fenced] {
-        assert_eq!(tokio::time::timeout(LIMIT, older.poll()).await?.expect_err("fenced").kind(), kind);
+        assert_eq!(
+            tokio::time::timeout(LIMIT, older.poll()).await?.expect_err("fenced").kind(),
+            kind
+        );
     }
     Ok(broker.shutdown().await?)
 }
@@ -55,12 +73,14 @@ async fn consumer_73_timeout_of_close_says_what_it_waited_for() -> TestResult {
     consumer.subscribe(["t"])?;
     let mut partitions = consumer.into_partitions();
     let _reader = tokio::time::timeout(LIMIT, partitions.next()).await??;
-    let error = partitions.close(Duration::from_millis(50)).await.expect_err("the reader is not dropped");
+    let error =
+        partitions.close(Duration::from_millis(50)).await.expect_err("the reader is not dropped");
     assert!(error.to_string().contains("waiting for the readers"), "{error}");
     Ok(broker.shutdown().await?)
 }
 
-/// Its `assigned` counts its calls, and then holds `work` until `gate` has a permit. It panics if `gate` is closed.
+/// Its `assigned` counts its calls, and then holds `work` until `gate` has a permit. It panics if
+/// `gate` is closed.
 #[derive(Clone)]
 struct SlowListener {
     calls: Arc<watch::Sender<usize>>,
@@ -83,7 +103,10 @@ impl SlowListener {
     }
 
     /// Returns a member whose poll was dropped in the middle of `assigned`.
-    async fn interrupt(&self, builder: milena::GroupConsumerBuilder) -> milena::Result<GroupConsumer> {
+    async fn interrupt(
+        &self,
+        builder: milena::GroupConsumerBuilder,
+    ) -> milena::Result<GroupConsumer> {
         let mut consumer = builder.rebalance_listener(self.clone()).build()?;
         consumer.subscribe(["t"])?;
         let mut calls = self.calls.subscribe();
@@ -101,7 +124,9 @@ async fn consumer_92_callback_outlives_a_dropped_poll() -> TestResult {
     produce(&broker, 1, 0..1).await?;
     let listener = SlowListener::new();
     let mut consumer = listener.interrupt(member(&broker)).await?;
-    tokio::time::timeout(Duration::ZERO, consumer.poll()).await.expect_err("the callback has not ended");
+    tokio::time::timeout(Duration::ZERO, consumer.poll())
+        .await
+        .expect_err("the callback has not ended");
     listener.gate.add_permits(1);
     // A callback that continued only in the next poll would keep its lock.
     drop(tokio::time::timeout(LIMIT, listener.work.lock()).await?);
@@ -126,7 +151,8 @@ async fn consumer_92_panic_of_a_callback_reaches_the_next_poll() -> TestResult {
     let listener = SlowListener::new();
     let mut consumer = listener.interrupt(member(&broker)).await?;
     listener.gate.close();
-    let polled = tokio::time::timeout(LIMIT, tokio::spawn(async move { consumer.poll().await })).await?;
+    let polled =
+        tokio::time::timeout(LIMIT, tokio::spawn(async move { consumer.poll().await })).await?;
     assert!(polled.is_err_and(|error| error.is_panic()));
     Ok(broker.shutdown().await?)
 }
@@ -177,19 +203,25 @@ async fn consumer_93_partition_readers_refuse_a_listener() -> TestResult {
 struct CommittingListener;
 
 impl RebalanceListener for CommittingListener {
-    async fn revoked(&mut self, control: &GroupControl, _: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        _: &[TopicPartition],
+    ) -> milena::Result<()> {
         control.commit().await
     }
 }
 
-/// A `Drop` implementation cannot await, so it may block the only thread of its runtime. A task would never run then.
+/// A `Drop` implementation cannot await, so it may block the only thread of its runtime. A task
+/// would never run then.
 #[tokio::test]
 async fn listener_04_close_runs_its_callback_while_the_runtime_is_blocked() -> TestResult {
     let cluster = milena_broker::EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
     cluster.produce("t", 0, &[milena_broker::NewRecord::new("key", "1")]).await?;
 
-    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder =
+        Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let mut consumer = builder.auto_commit(false).rebalance_listener(CommittingListener).build()?;
     consumer.subscribe(["t"])?;
     read(&mut consumer, 1).await?;

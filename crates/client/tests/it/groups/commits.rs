@@ -100,8 +100,10 @@ async fn consumer_84_record_of_a_deleted_topic_is_refused() -> TestResult {
     for protocol in ["consumer", "classic"] {
         let (broker, _dir) = broker(1).await?;
         produce(&broker, 1, 0..10).await?;
-        let builder = member(&broker).set("group.protocol", protocol).set("fetch.max.wait.ms", "20");
-        let (mut consumer, old) = in_second_poll(builder.set("enable.auto.offset.store", "false")).await?;
+        let builder =
+            member(&broker).set("group.protocol", protocol).set("fetch.max.wait.ms", "20");
+        let (mut consumer, old) =
+            in_second_poll(builder.set("enable.auto.offset.store", "false")).await?;
         let admin = Admin::new(broker.bootstrap())?;
         admin.delete_topics(["t"]).await?.all()?;
         admin.create_topic(NewTopic::new("t").partitions(1)).await?;
@@ -128,7 +130,8 @@ async fn consumer_85_close_commits_and_leaves_with_a_busy_reader() -> TestResult
         reader.poll().await?;
     }
     // A third of this is for the commit and for leaving.
-    let error = partitions.close(Duration::from_secs(9)).await.expect_err("the reader is not dropped");
+    let error =
+        partitions.close(Duration::from_secs(9)).await.expect_err("the reader is not dropped");
     assert_eq!((error.kind(), committed(&broker).await?), (ErrorKind::Timeout, Some(5)));
     let group = Admin::new(broker.bootstrap())?.describe_groups(["g"]).await?.one()?;
     assert!(group.members.is_empty());
@@ -198,13 +201,14 @@ async fn consumer_85_commit_that_hangs_does_not_hold_up_the_leave() -> TestResul
         let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
         cluster.create_topic("t", 1, 1).await?;
         cluster.produce("t", 0, &[NewRecord::new("key", "1")]).await?;
-        let builder = Consumer::builder(cluster.bootstrap()).group("g").set("group.protocol", protocol);
+        let builder =
+            Consumer::builder(cluster.bootstrap()).group("g").set("group.protocol", protocol);
         let mut consumer = builder.set("auto.offset.reset", "earliest").build()?;
         consumer.subscribe(["t"])?;
         read(&mut consumer, 1).await?;
 
-        let _fault =
-            cluster.intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::delay(LIMIT * 2))?;
+        let _fault = cluster
+            .intercept(Intercept::on(ApiKey::OffsetCommit), InterceptAction::delay(LIMIT * 2))?;
         let closed = consumer.close(Duration::from_secs(6)).await;
         assert_eq!(closed.map_err(|error| error.kind()), Err(ErrorKind::Timeout));
 

@@ -15,13 +15,20 @@ fn second() -> TopicPartition {
     TopicPartition::new("t", 1)
 }
 
-/// A broker whose two partitions have the offsets 0 to 4, in one batch each. Offset n has the timestamp `base + n`.
+/// A broker whose two partitions have the offsets 0 to 4, in one batch each. Offset n has the
+/// timestamp `base + n`.
 async fn with_records() -> Fallible<(Broker, tempfile::TempDir, i64)> {
     let (broker, dir) = broker(2).await?;
     let base = i64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?;
     let producer = Producer::builder(broker.bootstrap()).linger(LIMIT).build()?;
-    for (partition, offset) in (0..2).flat_map(|partition| (0..5).map(move |offset| (partition, offset))) {
-        drop(producer.send(Record::to("t").partition(partition).value("v").timestamp(base + offset)).await?);
+    for (partition, offset) in
+        (0..2).flat_map(|partition| (0..5).map(move |offset| (partition, offset)))
+    {
+        drop(
+            producer
+                .send(Record::to("t").partition(partition).value("v").timestamp(base + offset))
+                .await?,
+        );
     }
     producer.close(LIMIT).await?;
     Ok((broker, dir, base))
@@ -46,10 +53,12 @@ macro_rules! check_controls {
     ($consumer:ident, $base:ident) => {{
         let (control, other) = ($consumer.control(), TopicPartition::new("t", 2));
         assert_eq!($consumer.partitions_for("t").await?.len(), 2);
-        let offsets = $consumer.offsets_for([(first(), StartAt::End), (second(), StartAt::Tail(2))]).await?;
+        let offsets =
+            $consumer.offsets_for([(first(), StartAt::End), (second(), StartAt::Tail(2))]).await?;
         assert_eq!(offsets, [(first(), 5), (second(), 3)].into());
         assert!($consumer.offsets_for([(first(), StartAt::Committed)]).await.is_err());
-        let found = $consumer.offsets_for_times([(first(), $base + 2), (second(), $base + 5)]).await?;
+        let found =
+            $consumer.offsets_for_times([(first(), $base + 2), (second(), $base + 5)]).await?;
         assert_eq!(
             found.iter().map(|(of, found)| (of.partition, found.offset)).collect::<Vec<_>>(),
             [(0, 2)]
@@ -77,7 +86,8 @@ macro_rules! check_controls {
 #[tokio::test]
 async fn consumer_pauses_seeks_and_finds_offsets() -> TestResult {
     let (broker, _dir, base) = with_records().await?;
-    let mut consumer = Consumer::builder(broker.bootstrap()).set("max.poll.records", "2").build()?;
+    let mut consumer =
+        Consumer::builder(broker.bootstrap()).set("max.poll.records", "2").build()?;
     check_controls!(consumer, base);
     assert!(consumer.assign([(first(), StartAt::Committed)]).is_err(), "it has no group");
     Ok(())
@@ -98,7 +108,10 @@ async fn last_record_is_found_before_aborted_ones() -> TestResult {
     let mut producer = Producer::builder(broker.bootstrap()).transactional("x").build().await?;
     let mut transaction = producer.begin().await?;
     for partition in [1, 1, 1, 2] {
-        transaction.send_with_delivery(Record::to("t").partition(partition).value("aborted")).await?.await?;
+        transaction
+            .send_with_delivery(Record::to("t").partition(partition).value("aborted"))
+            .await?
+            .await?;
     }
     transaction.abort().await?;
     drop(transaction);
@@ -107,7 +120,8 @@ async fn last_record_is_found_before_aborted_ones() -> TestResult {
     let mut consumer =
         Consumer::builder(broker.bootstrap()).set("isolation.level", "read_committed").build()?;
     for (partition, expected) in [(0, Some(2)), (1, Some(1)), (2, None)] {
-        let last = timeout(LIMIT, consumer.last_record(&TopicPartition::new("t", partition))).await??;
+        let last =
+            timeout(LIMIT, consumer.last_record(&TopicPartition::new("t", partition))).await??;
         assert_eq!(last.map(|record| record.offset), expected, "partition {partition}");
     }
     Ok(())
@@ -147,7 +161,8 @@ async fn rewind_with_auto_commit_repeats_only_the_last_poll() -> TestResult {
 #[tokio::test]
 async fn each_way_to_commit_reaches_the_coordinator() -> TestResult {
     let (broker, _dir, _) = with_records().await?;
-    let mut consumer = member(&broker).auto_commit(false).set("enable.auto.offset.store", "false").build()?;
+    let mut consumer =
+        member(&broker).auto_commit(false).set("enable.auto.offset.store", "false").build()?;
     consumer.assign([(first(), StartAt::Beginning)])?;
     let (control, records) = (consumer.control(), polled(consumer.poll()).await?);
     consumer.commit_record(&records[1]).await?;
@@ -178,9 +193,15 @@ async fn reader_commits_only_its_own_partition() -> TestResult {
     let records = polled(one.poll()).await?;
     polled(other.poll()).await?;
     one.commit_record(&records[1]).await?;
-    assert_eq!(control.committed([first(), second()]).await?, [(one.topic_partition().clone(), 2)].into());
+    assert_eq!(
+        control.committed([first(), second()]).await?,
+        [(one.topic_partition().clone(), 2)].into()
+    );
     one.commit().await?;
-    assert_eq!(control.committed([first(), second()]).await?, [(one.topic_partition().clone(), 5)].into());
+    assert_eq!(
+        control.committed([first(), second()]).await?,
+        [(one.topic_partition().clone(), 5)].into()
+    );
     drop((one, other));
     partitions.close(LIMIT).await?;
     assert_eq!(control.assignment(), []);
@@ -221,7 +242,8 @@ async fn invalid_subscriptions_are_refused() -> TestResult {
 async fn dropped_client_ends_its_driver() -> TestResult {
     let builder = || Consumer::builder("localhost:1");
     let (consumer, member) = (builder().build()?, builder().group("g").build()?);
-    let (worker, producer) = (builder().share_group("q").build()?, Producer::builder("localhost:1").build()?);
+    let (worker, producer) =
+        (builder().share_group("q").build()?, Producer::builder("localhost:1").build()?);
     let watches = [consumer.metadata(), member.metadata(), worker.metadata(), producer.metadata()];
     let _controls = (consumer.control(), member.control(), worker.control());
     drop((consumer, member, worker, producer));
@@ -241,7 +263,8 @@ async fn close_returns_when_the_driver_has_ended() -> TestResult {
 }
 
 #[tokio::test]
-async fn consumer_02_seek_and_pause_are_refused_if_a_new_subscription_would_undo_them() -> TestResult {
+async fn consumer_02_seek_and_pause_are_refused_if_a_new_subscription_would_undo_them() -> TestResult
+{
     let (broker, _dir, _) = with_records().await?;
     let mut consumer = member(&broker).auto_commit(false).build()?;
     let control = consumer.control();

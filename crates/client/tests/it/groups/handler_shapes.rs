@@ -1,4 +1,5 @@
-//! The natural ways to write a handler compile for both kinds of processors, and their runs can be spawned.
+//! The natural ways to write a handler compile for both kinds of processors, and their runs can be
+//! spawned.
 
 use milena::processor::{Batch, HandlerError, Order};
 use milena::{BoxError, ConsumerRecord};
@@ -38,7 +39,10 @@ impl App {
 }
 
 trait Sink: Send + Sync + 'static {
-    fn write(&self, records: &[ConsumerRecord]) -> impl Future<Output = Result<(), BoxError>> + Send;
+    fn write(
+        &self,
+        records: &[ConsumerRecord],
+    ) -> impl Future<Output = Result<(), BoxError>> + Send;
 }
 
 impl Sink for App {
@@ -48,9 +52,9 @@ impl Sink for App {
 }
 
 fn spawn_generic(consumer: GroupConsumer, sink: Arc<impl Sink>) -> Spawned {
-    tokio::spawn(
-        async move { consumer.process_batches().run(async |batch| Ok(sink.write(&batch).await?)).await },
-    )
+    tokio::spawn(async move {
+        consumer.process_batches().run(async |batch| Ok(sink.write(&batch).await?)).await
+    })
 }
 
 const SHAPES: &[fn(GroupConsumer, Arc<App>) -> Spawned] = &[
@@ -78,7 +82,9 @@ const SHAPES: &[fn(GroupConsumer, Arc<App>) -> Spawned] = &[
         tokio::spawn(async move { consumer.process_batches().run(|batch| app.store(batch)).await })
     },
     |consumer, app| {
-        tokio::spawn(async move { consumer.process(Order::ByKey).run(|record| app.store_one(record)).await })
+        tokio::spawn(async move {
+            consumer.process(Order::ByKey).run(|record| app.store_one(record)).await
+        })
     },
     // An `Arc` that is cloned into a block.
     |consumer, app| {
@@ -107,7 +113,10 @@ const SHAPES: &[fn(GroupConsumer, Arc<App>) -> Spawned] = &[
     |consumer, app| {
         tokio::spawn(consumer.process_batches().run(move |batch| {
             let app = Arc::clone(&app);
-            async move { tokio::task::spawn_blocking(move || milena::blocking::wait(app.store(batch))).await? }
+            async move {
+                tokio::task::spawn_blocking(move || milena::blocking::wait(app.store(batch)))
+                    .await?
+            }
         }))
     },
     spawn_generic,

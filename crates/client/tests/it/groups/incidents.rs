@@ -1,4 +1,5 @@
-//! Incidents in which nothing dies. Each test runs both kinds of processors, with a handler that looks at the offsets of its records.
+//! Incidents in which nothing dies. Each test runs both kinds of processors, with a handler that
+//! looks at the offsets of its records.
 
 use std::future::pending;
 use std::pin::Pin;
@@ -8,7 +9,9 @@ use std::sync::mpsc;
 use milena::admin::{AclBinding, AclOperation, ResourcePattern};
 use milena::consumer::WithoutCommits;
 use milena::processor::{Backoff, HandlerError, Order, ProcessorState};
-use milena_broker::{EmbeddedCluster, EmbeddedClusterBuilder, Intercept, InterceptAction, NewRecord};
+use milena_broker::{
+    EmbeddedCluster, EmbeddedClusterBuilder, Intercept, InterceptAction, NewRecord,
+};
 use milena_protocol::ApiKey;
 use tokio::time::timeout;
 
@@ -17,7 +20,8 @@ use super::*;
 type BoxResult<T> = Result<T, Box<dyn std::error::Error>>;
 type Run = Pin<Box<dyn Future<Output = milena::Result<()>> + Send>>;
 
-const QUICK_RETRY: Backoff = Backoff::exponential(Duration::from_millis(1)).max_pause(Duration::ZERO);
+const QUICK_RETRY: Backoff =
+    Backoff::exponential(Duration::from_millis(1)).max_pause(Duration::ZERO);
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -54,7 +58,8 @@ impl Fixture {
         Ok(consumer)
     }
 
-    /// Returns a processor that makes one call at a time. The handler gets the offset of the first record of each call.
+    /// Returns a processor that makes one call at a time. The handler gets the offset of the first
+    /// record of each call.
     fn processor<F>(
         &self,
         kind: Kind,
@@ -72,9 +77,13 @@ impl Fixture {
                 (processor.control(), Box::pin(processor.run(move |record| handler(record.offset))))
             }
             Kind::Batches => {
-                let processor = consumer.process_batches().max_wait(Duration::ZERO).retry(QUICK_RETRY);
+                let processor =
+                    consumer.process_batches().max_wait(Duration::ZERO).retry(QUICK_RETRY);
                 let processor = processor.dead_letter(&self.producer, dead_letter_topic);
-                (processor.control(), Box::pin(processor.run(move |batch| handler(batch[0].offset))))
+                (
+                    processor.control(),
+                    Box::pin(processor.run(move |batch| handler(batch[0].offset))),
+                )
             }
         }
     }
@@ -98,15 +107,21 @@ async fn processor_21_incident_that_fails_every_record_costs_one_hundred_and_fai
         let works = Arc::clone(&is_repaired);
         let (control, run) = fixture.processor(kind, fixture.member("300000")?, "dlq", move |_| {
             let works = works.load(Ordering::Relaxed);
-            async move { if works { Ok(()) } else { Err(HandlerError::permanent("a column is missing")) } }
+            async move {
+                if works { Ok(()) } else { Err(HandlerError::permanent("a column is missing")) }
+            }
         });
         assert_eq!(control.status().state, ProcessorState::Starting);
         let run = tokio::spawn(run);
 
-        wait_until(|| control.status().reason.contains("raise `max_dead_letters_in_a_row`")).await?;
+        wait_until(|| control.status().reason.contains("raise `max_dead_letters_in_a_row`"))
+            .await?;
         let status = control.status();
         assert!(!status.is_ready() && status.is_live(), "{status}");
-        assert!(status.reason.contains("100") && status.reason.ends_with("a column is missing"), "{status}");
+        assert!(
+            status.reason.contains("100") && status.reason.ends_with("a column is missing"),
+            "{status}"
+        );
 
         is_repaired.store(true, Ordering::Relaxed);
         fixture.wait_for_commits().await?;
@@ -149,27 +164,33 @@ async fn processor_23_hanging_call_is_stuck_and_is_retried_without_a_dead_letter
     .await
 }
 
-/// The blocked call succeeds in the end. The next call must nevertheless begin at the group's offset, and not at the next record.
+/// The blocked call succeeds in the end. The next call must nevertheless begin at the group's
+/// offset, and not at the next record.
 #[tokio::test(flavor = "multi_thread")]
-async fn processor_24_blocked_thread_gives_the_partition_away_and_commits_nothing_for_it() -> TestResult {
+async fn processor_24_blocked_thread_gives_the_partition_away_and_commits_nothing_for_it()
+-> TestResult {
     for_both_kinds(async |kind| {
         let fixture = Fixture::start(EmbeddedCluster::builder(), 4).await?;
         let (release, released) = mpsc::channel::<()>();
         let mut released = Some(released);
         let calls = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&calls);
-        let (control, run) = fixture.processor(kind, fixture.member("2000")?, "dlq", move |offset| {
-            seen.lock().expect("no panic").push(offset);
-            let released = released.take();
-            async move {
-                tokio::task::yield_now().await;
-                let _disconnected = released.map(|released| released.recv());
-                Ok(())
-            }
-        });
+        let (control, run) =
+            fixture.processor(kind, fixture.member("2000")?, "dlq", move |offset| {
+                seen.lock().expect("no panic").push(offset);
+                let released = released.take();
+                async move {
+                    tokio::task::yield_now().await;
+                    let _disconnected = released.map(|released| released.recv());
+                    Ok(())
+                }
+            });
         let run = std::thread::spawn(|| milena::blocking::wait(run));
 
-        wait_until(|| control.status().reason.contains("of t-0 has blocked the processor's thread")).await?;
+        wait_until(|| {
+            control.status().reason.contains("of t-0 has blocked the processor's thread")
+        })
+        .await?;
         assert_eq!(control.status().state, ProcessorState::Stuck);
         let mut successor = fixture.member("300000")?;
         let taken_over = timeout(LIMIT, successor.poll()).await??.ok_or("closed")?;
@@ -187,15 +208,22 @@ async fn processor_24_blocked_thread_gives_the_partition_away_and_commits_nothin
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn processor_26_dead_letter_topic_without_permission_ends_the_run_before_it_joins() -> TestResult {
+async fn processor_26_dead_letter_topic_without_permission_ends_the_run_before_it_joins()
+-> TestResult {
     for_both_kinds(async |kind| {
         let fixture = Fixture::start(EmbeddedCluster::builder().secured(), 1).await?;
-        let acl = AclBinding::deny("User:client", AclOperation::Write, ResourcePattern::topic("dlq"));
+        let acl =
+            AclBinding::deny("User:client", AclOperation::Write, ResourcePattern::topic("dlq"));
         Admin::new(fixture.cluster.admin_config())?.create_acls([acl]).await?.all()?;
 
-        let (control, run) = fixture.processor(kind, fixture.member("300000")?, "dlq", |_| async { Ok(()) });
+        let (control, run) =
+            fixture.processor(kind, fixture.member("300000")?, "dlq", |_| async { Ok(()) });
         let error = timeout(LIMIT, run).await?.expect_err("the topic may not be written");
-        assert_eq!((error.kind(), error.topic()), (ErrorKind::NotAuthorized, Some("dlq")), "{error}");
+        assert_eq!(
+            (error.kind(), error.topic()),
+            (ErrorKind::NotAuthorized, Some("dlq")),
+            "{error}"
+        );
         assert_eq!(control.status().reason, format!("the run has failed: {error}"));
         assert_eq!(control.metrics().get("rebalance-total").unwrap_or_default(), 0.0);
         Ok(())
@@ -226,15 +254,18 @@ async fn processor_28_shutdown_leaves_the_group_without_repeating_its_last_commi
     for_both_kinds(async |kind| {
         let fixture = Fixture::start(EmbeddedCluster::builder(), 1).await?;
         let builder = Consumer::builder(fixture.cluster.client_config()).group("g");
-        let builder = builder.set("auto.offset.reset", "earliest").set("auto.commit.interval.ms", "600000");
+        let builder =
+            builder.set("auto.offset.reset", "earliest").set("auto.commit.interval.ms", "600000");
         let mut consumer = builder.build()?;
         consumer.subscribe(["t"])?;
 
-        // The first intercept lets the last commit pass, and that of a batch. The second one counts all later commits.
+        // The first intercept lets the last commit pass, and that of a batch. The second one counts
+        // all later commits.
         let needed = if matches!(kind, Kind::Batches) { 2 } else { 1 };
         let commits = || Intercept::on(ApiKey::OffsetCommit);
-        let _needed =
-            fixture.cluster.intercept(commits().times(needed), InterceptAction::delay(Duration::ZERO))?;
+        let _needed = fixture
+            .cluster
+            .intercept(commits().times(needed), InterceptAction::delay(Duration::ZERO))?;
         let later = fixture.cluster.intercept(commits(), InterceptAction::delay(Duration::ZERO))?;
 
         let handled = tokio::sync::Notify::new();
@@ -244,9 +275,14 @@ async fn processor_28_shutdown_leaves_the_group_without_repeating_its_last_commi
         };
         match kind {
             Kind::Records => {
-                consumer.process(Order::ByPartition).run_until(handled.notified(), |_| handle()).await?;
+                consumer
+                    .process(Order::ByPartition)
+                    .run_until(handled.notified(), |_| handle())
+                    .await?;
             }
-            Kind::Batches => consumer.process_batches().run_until(handled.notified(), |_| handle()).await?,
+            Kind::Batches => {
+                consumer.process_batches().run_until(handled.notified(), |_| handle()).await?
+            }
         }
 
         fixture.wait_for_commits().await?;

@@ -11,7 +11,8 @@ fn partitions() -> impl Iterator<Item = TopicPartition> {
     (0..3).map(|id| TopicPartition::new("t", id))
 }
 
-/// The partitions 0 and 1 have five records each, and 2 has none. The group `g` has committed the offset 2 in partition 0.
+/// The partitions 0 and 1 have five records each, and 2 has none. The group `g` has committed the
+/// offset 2 in partition 0.
 async fn stopped_group(broker: &Broker) -> Result<Admin, Box<dyn std::error::Error>> {
     produce(broker, 2, 0..10).await?;
     let admin = Admin::new(broker.bootstrap())?;
@@ -26,7 +27,8 @@ async fn lag_lists_written_partitions_without_a_commit() -> TestResult {
     assert!(report.end_errors.is_empty(), "{report:?}");
     let results: Vec<_> = report.groups.into_iter().map(|(_, group)| group).collect();
     let group = results[0].clone()?;
-    let rows = group.partitions.iter().map(|(id, lag)| (id.partition, lag.committed, lag.end, lag.lag()));
+    let rows =
+        group.partitions.iter().map(|(id, lag)| (id.partition, lag.committed, lag.end, lag.lag()));
     assert_eq!(Vec::from_iter(rows), [(0, Some(2), Some(5), Some(3)), (1, None, Some(5), None)]);
     assert_eq!((group.total(), group.is_total_partial()), (Some(3), true));
     assert_eq!(
@@ -63,7 +65,10 @@ async fn deleted_records_are_counted_apart_from_the_lag() -> TestResult {
     admin.alter_group_offsets("g", [(first(), 5)]).await?.all()?;
     admin.delete_records([(first(), 990)]).await?.all()?;
     let summary = lag_of_g(&admin).await?.summary();
-    assert_eq!((summary.total, summary.deleted_unread, summary.is_partial()), (Some(10), 985, false));
+    assert_eq!(
+        (summary.total, summary.deleted_unread, summary.is_partial()),
+        (Some(10), 985, false)
+    );
     Ok(())
 }
 
@@ -79,9 +84,11 @@ async fn topic_that_the_group_has_left_is_not_in_the_total() -> TestResult {
         consumer.subscribe(["new"])?;
         let stable = async {
             loop {
-                let _no_records = tokio::time::timeout(Duration::from_millis(20), consumer.poll()).await;
+                let _no_records =
+                    tokio::time::timeout(Duration::from_millis(20), consumer.poll()).await;
                 let group = lag_of_g(&admin).await?;
-                let has_owner = group.partitions.values().any(|partition| !partition.owners.is_empty());
+                let has_owner =
+                    group.partitions.values().any(|partition| !partition.owners.is_empty());
                 if has_owner && group.description.state == GroupState::Stable {
                     return Ok::<_, milena::Error>(group);
                 }
@@ -101,12 +108,15 @@ async fn group_that_changes_its_type_is_described() -> TestResult {
     let admin = Admin::new(cluster.bootstrap())?;
     admin.create_topic(NewTopic::new("t").partitions(1)).await?;
     admin.alter_group_offsets("g", [(first(), 0)]).await?.all()?;
-    let mut consumer =
-        Consumer::builder(cluster.bootstrap()).group("g").set("group.protocol", "consumer").build()?;
+    let mut consumer = Consumer::builder(cluster.bootstrap())
+        .group("g")
+        .set("group.protocol", "consumer")
+        .build()?;
     consumer.subscribe(["t"])?;
     let joined = async {
         while admin.describe_groups(["g"]).await?.one()?.members.is_empty() {
-            let _no_records = tokio::time::timeout(Duration::from_millis(20), consumer.poll()).await;
+            let _no_records =
+                tokio::time::timeout(Duration::from_millis(20), consumer.poll()).await;
         }
         Ok::<_, milena::Error>(())
     };
@@ -114,7 +124,8 @@ async fn group_that_changes_its_type_is_described() -> TestResult {
     let still_classic = InterceptAction::change::<ConsumerGroupDescribeRequest>(|response| {
         response.groups[0].error_code = milena::ErrorCode::GROUP_ID_NOT_FOUND;
     });
-    let fault = cluster.intercept(Intercept::on(ApiKey::ConsumerGroupDescribe).times(1), still_classic)?;
+    let fault =
+        cluster.intercept(Intercept::on(ApiKey::ConsumerGroupDescribe).times(1), still_classic)?;
     assert_eq!(admin.describe_groups(["g"]).await?.one()?.members.len(), 1);
     assert_eq!(fault.hits(), Some(1));
     Ok(())
@@ -122,7 +133,8 @@ async fn group_that_changes_its_type_is_described() -> TestResult {
 
 #[tokio::test]
 async fn group_of_two_coordinators_is_listed_once() -> TestResult {
-    let cluster = EmbeddedCluster::builder().brokers(2).memory().session_timeout(LIMIT).start().await?;
+    let cluster =
+        EmbeddedCluster::builder().brokers(2).memory().session_timeout(LIMIT).start().await?;
     let add_group = InterceptAction::change::<ListGroupsRequest>(|response| {
         response.groups.push(ListedGroup { group_id: "moving".to_owned(), ..Default::default() });
     });
@@ -148,7 +160,11 @@ async fn reset_plan_stays_within_the_logs() -> TestResult {
         (ResetTarget::Shift(i64::MIN), &[1]),
     ] {
         let plan = admin.plan_offset_reset("g", partitions(), target).await?;
-        assert_eq!(Vec::from_iter(plan.changes.iter().map(|change| change.new)), expected, "{target:?}");
+        assert_eq!(
+            Vec::from_iter(plan.changes.iter().map(|change| change.new)),
+            expected,
+            "{target:?}"
+        );
         assert_eq!(plan.changes[0].old, Some(2), "a plan has changed the offset");
     }
     Ok(())

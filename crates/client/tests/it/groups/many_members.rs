@@ -18,7 +18,11 @@ struct GroupRecord {
 struct RecordingListener(usize, watch::Sender<GroupRecord>);
 
 impl RebalanceListener for RecordingListener {
-    async fn assigned(&mut self, _: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn assigned(
+        &mut self,
+        _: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         self.1.send_modify(|record| {
             record.assignments += partitions.len();
             assert!(
@@ -29,7 +33,11 @@ impl RebalanceListener for RecordingListener {
         Ok(())
     }
 
-    async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         control.commit().await?;
         self.1.send_modify(|record| {
             record.owners.retain(|id, _| partitions.iter().all(|of| of.partition != *id));
@@ -54,8 +62,9 @@ fn start(
         while let Some(records) =
             tokio::select! { records = consumer.poll() => records?, _ = &mut stopped => None }
         {
-            let values =
-                records.iter().filter_map(|record| record.ok()?.value_str().ok()?.parse::<i32>().ok());
+            let values = records
+                .iter()
+                .filter_map(|record| record.ok()?.value_str().ok()?.parse::<i32>().ok());
             record.send_modify(|record| record.values.extend(values));
         }
         // The stop can come before the next poll, which would have marked the last records.
@@ -65,25 +74,32 @@ fn start(
     (stop, task)
 }
 
-/// The 50th member joins and leaves again. Returns how many partitions each of the two rebalances has moved, and all values read.
-async fn rebalance(settings: &[(&str, &str)]) -> Result<([usize; 2], Vec<i32>), Box<dyn std::error::Error>> {
+/// The 50th member joins and leaves again. Returns how many partitions each of the two rebalances
+/// has moved, and all values read.
+async fn rebalance(
+    settings: &[(&str, &str)],
+) -> Result<([usize; 2], Vec<i32>), Box<dyn std::error::Error>> {
     let (broker, _dir) = broker(200).await?;
     let (record, mut changes) = watch::channel(GroupRecord::default());
-    let builder = || settings.iter().fold(member(&broker), |builder, (key, value)| builder.set(key, value));
+    let builder =
+        || settings.iter().fold(member(&broker), |builder, (key, value)| builder.set(key, value));
     let mut sent = 0;
-    // The second records arrive after the rebalance, so a record that comes twice is before one of them.
+    // The second records arrive after the rebalance, so a record that comes twice is before one of
+    // them.
     let mut settle = async |members: usize| {
         let mut assignments = 0;
         for _ in 0..2 {
             produce(&broker, 200, sent..sent + 200).await?;
             sent += 200;
             let is_settled = |record: &GroupRecord| {
-                let share = |member| record.owners.values().filter(|owner| **owner == member).count();
+                let share =
+                    |member| record.owners.values().filter(|owner| **owner == member).count();
                 record.values.len() >= sent as usize
                     && record.owners.len() == 200
                     && (0..members).all(|member| (4..=5).contains(&share(member)))
             };
-            assignments = tokio::time::timeout(LIMIT * 2, changes.wait_for(is_settled)).await??.assignments;
+            assignments =
+                tokio::time::timeout(LIMIT * 2, changes.wait_for(is_settled)).await??.assignments;
         }
         Ok::<_, Box<dyn std::error::Error>>(assignments)
     };
@@ -134,11 +150,15 @@ async fn consumer_75_classic_member_of_a_kip_848_group_may_skip_epochs() -> Test
     classic.subscribe(["t"])?;
     let mut partitions = classic.into_partitions();
     let reader = partitions.next().await?.ok_or("closed")?;
-    let (control, before) = (partitions.control(), partitions.control().group_metadata().generation);
+    let (control, before) =
+        (partitions.control(), partitions.control().group_metadata().generation);
     join()?;
     join()?;
     wait_until(|| control.group_metadata().generation >= before + 2).await?;
-    assert!(tokio::time::timeout(Duration::ZERO, reader.lost()).await.is_err(), "the partition is lost");
+    assert!(
+        tokio::time::timeout(Duration::ZERO, reader.lost()).await.is_err(),
+        "the partition is lost"
+    );
     broker.shutdown().await?;
     Ok(())
 }

@@ -28,7 +28,9 @@ type TestResult = Result<(), Box<dyn std::error::Error>>;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-async fn broker(partitions: i32) -> Result<(Broker, tempfile::TempDir), Box<dyn std::error::Error>> {
+async fn broker(
+    partitions: i32,
+) -> Result<(Broker, tempfile::TempDir), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let mut config = BrokerConfig::new(dir.path());
     config.groups.consumer.heartbeat_interval = BoundedTime::fixed(Duration::from_millis(250));
@@ -40,7 +42,8 @@ async fn broker(partitions: i32) -> Result<(Broker, tempfile::TempDir), Box<dyn 
     Ok((broker, dir))
 }
 
-/// Sends these numbers to partitions in turn. Each partition gets one batch, so that the polls do not depend on timing.
+/// Sends these numbers to partitions in turn. Each partition gets one batch, so that the polls do
+/// not depend on timing.
 async fn produce(broker: &Broker, partitions: i32, numbers: std::ops::Range<i32>) -> TestResult {
     let producer = Producer::builder(broker.bootstrap()).set("linger.ms", "60000").build()?;
     for number in numbers {
@@ -70,7 +73,10 @@ fn member(broker: &Broker) -> milena::GroupConsumerBuilder {
 }
 
 /// Reads `count` records, and returns their values.
-async fn read(consumer: &mut GroupConsumer, count: usize) -> Result<Vec<i32>, Box<dyn std::error::Error>> {
+async fn read(
+    consumer: &mut GroupConsumer,
+    count: usize,
+) -> Result<Vec<i32>, Box<dyn std::error::Error>> {
     let mut values = Vec::new();
     while values.len() < count {
         let records = tokio::time::timeout(LIMIT, consumer.poll()).await??.ok_or("closed")?;
@@ -100,7 +106,11 @@ async fn group_continues_at_its_committed_offsets() -> TestResult {
     let mut consumer = member(&broker).build()?;
     consumer.subscribe_matching(|topic| topic == "t")?;
     produce(&broker, 3, 60..61).await?;
-    assert_eq!(read(&mut consumer, 1).await?, [60], "consumer_83: close has committed what was marked");
+    assert_eq!(
+        read(&mut consumer, 1).await?,
+        [60],
+        "consumer_83: close has committed what was marked"
+    );
     broker.shutdown().await?;
     Ok(())
 }
@@ -126,7 +136,8 @@ async fn members_share_the_partitions() -> TestResult {
             Ok::<_, milena::Error>(())
         }));
     }
-    let shares = || -> Vec<usize> { controls.iter().map(|control| control.assignment().len()).collect() };
+    let shares =
+        || -> Vec<usize> { controls.iter().map(|control| control.assignment().len()).collect() };
     wait_until(|| shares() == [2, 2]).await?;
     produce(&broker, 4, 0..400).await?;
     wait_until(|| seen.lock().expect("no panic").len() >= 400).await?;
@@ -190,7 +201,11 @@ impl RebalanceListener for Listener {
         partitions.iter().try_for_each(|partition| control.seek(partition, self.start))
     }
 
-    async fn revoked(&mut self, control: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        control: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         self.events.lock().expect("no panic").push(format!("revoked {}", partitions.len()));
         control.commit().await
     }
@@ -283,7 +298,10 @@ async fn wrong_use_is_an_error() -> TestResult {
     assert_eq!(error.kind(), ErrorKind::Config);
     let mut consumer = Consumer::builder("localhost:1").group("g").build()?;
     assert!(consumer.poll().await.is_err(), "nothing is subscribed");
-    assert!(consumer.subscribe_pattern(Pattern::for_broker("t.*")).is_err(), "the protocol is classic");
+    assert!(
+        consumer.subscribe_pattern(Pattern::for_broker("t.*")).is_err(),
+        "the protocol is classic"
+    );
     assert!(consumer.control().commit_offsets([(first(), -1)]).await.is_err());
     Ok(())
 }
@@ -299,7 +317,10 @@ async fn consumer_01_kinds_of_subscriptions_exclude_each_other() -> TestResult {
     assert!(consumer.subscribe([""]).is_err());
     for (index, kind) in kinds.iter().enumerate() {
         kind(&mut consumer)?;
-        assert_eq!(kinds.map(|other| other(&mut consumer).is_ok()), [0, 1, 2].map(|other| other == index));
+        assert_eq!(
+            kinds.map(|other| other(&mut consumer).is_ok()),
+            [0, 1, 2].map(|other| other == index)
+        );
         consumer.subscribe([""; 0])?;
         assert!(consumer.poll().await.is_err(), "an empty list unsubscribes");
     }

@@ -27,8 +27,9 @@ async fn committed(broker: &Broker) -> milena::Result<Option<i64>> {
 async fn processor_01_dropped_run_commits_no_unfinished_record() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..10).await?;
-    let consumer =
-        subscribed(member(&broker).set("auto.commit.interval.ms", "1").set("max.poll.records", "1"))?;
+    let consumer = subscribed(
+        member(&broker).set("auto.commit.interval.ms", "1").set("max.poll.records", "1"),
+    )?;
     let (control, finished) = (consumer.control(), Semaphore::new(0));
     let run = consumer.process(Order::Unordered).run(async |record| {
         if record.offset == 4 {
@@ -56,18 +57,24 @@ async fn processor_01_last_commit_passes_the_markers_of_transactions() -> TestRe
         transaction.send_with_delivery(Record::to("t").value(value)).await?.await?;
         if value == "aborted" { transaction.abort().await? } else { transaction.commit().await? }
     }
-    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder =
+        Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let consumer = subscribed(builder.set("isolation.level", "read_committed").auto_commit(false))?;
     let (control, handled) = (consumer.control(), Mutex::new(Vec::new()));
-    let is_done = || control.position(&first()) == Some(4) && !handled.lock().expect("no panic").is_empty();
+    let is_done =
+        || control.position(&first()) == Some(4) && !handled.lock().expect("no panic").is_empty();
     let run = consumer.process(Order::ByKey).run_until(wait_until(is_done), async |record| {
         handled.lock().expect("no panic").push(record.offset);
         Ok(())
     });
     run.await?;
     let reader = Consumer::builder(cluster.bootstrap()).group("g").build()?;
-    let committed =
-        reader.control().committed_with_metadata([first()]).await?.remove(&first()).ok_or("no commit")?;
+    let committed = reader
+        .control()
+        .committed_with_metadata([first()])
+        .await?
+        .remove(&first())
+        .ok_or("no commit")?;
     assert_eq!((handled.into_inner()?, committed.offset), (vec![2], 4));
     assert!(committed.leader_epoch.is_some());
     Ok(())
@@ -77,7 +84,8 @@ async fn processor_01_last_commit_passes_the_markers_of_transactions() -> TestRe
 async fn processor_02_handler_that_never_rests_holds_up_no_other() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..20).await?;
-    let (finished, processor) = (Semaphore::new(0), subscribed(member(&broker))?.process(Order::Unordered));
+    let (finished, processor) =
+        (Semaphore::new(0), subscribed(member(&broker))?.process(Order::Unordered));
     let run = processor.concurrency(2).drain_timeout(Duration::ZERO).run_until(
         finished.acquire_many(19),
         async |record| {
@@ -106,14 +114,17 @@ async fn processor_03_full_partition_stops_no_other() -> TestResult {
     produce(&broker, 2, 0..200).await?;
     let (calls, finished) = (Mutex::new([0, 0]), Semaphore::new(0));
     let processor = subscribed(member(&broker))?.process(Order::Unordered).max_waiting_records(5);
-    let run = processor.drain_timeout(Duration::ZERO).run_until(finished.acquire_many(104), async |record| {
-        calls.lock().expect("no panic")[usize::try_from(record.partition)?] += 1;
-        if (record.partition, record.offset) == (0, 0) {
-            pending::<()>().await;
-        }
-        finished.add_permits(1);
-        Ok(())
-    });
+    let run = processor.drain_timeout(Duration::ZERO).run_until(
+        finished.acquire_many(104),
+        async |record| {
+            calls.lock().expect("no panic")[usize::try_from(record.partition)?] += 1;
+            if (record.partition, record.offset) == (0, 0) {
+                pending::<()>().await;
+            }
+            finished.add_permits(1);
+            Ok(())
+        },
+    );
     timeout(LIMIT, run).await??;
     assert_eq!((calls.into_inner()?, committed(&broker).await?), ([5, 100], Some(0)));
     broker.shutdown().await?;
@@ -195,7 +206,10 @@ async fn processor_20_panic_and_timeout_are_failures_without_a_runtime() -> Test
     });
     let (calls, result) = tokio::task::spawn_blocking(|| run.join()).await?.expect("no panic");
     let error = result.expect_err("offset 1 has used its attempts");
-    assert_eq!((calls, error.offset(), committed(&broker).await?), (vec![0, 1, 1, 1], Some(1), Some(1)));
+    assert_eq!(
+        (calls, error.offset(), committed(&broker).await?),
+        (vec![0, 1, 1, 1], Some(1), Some(1))
+    );
     assert!(error.to_string().ends_with("the handler panicked: part of a test"), "{error}");
     broker.shutdown().await?;
     Ok(())
@@ -208,18 +222,23 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
     let producer = Producer::builder(broker.bootstrap()).build()?;
     let (own, sent_at) =
         ([Header::new("own", "1")], std::time::SystemTime::now() - Duration::from_secs(3_600));
-    let sent =
-        producer.send(Record::to("t").key("k").value("v").headers(&own).timestamp(sent_at)).await?.await?;
+    let sent = producer
+        .send(Record::to("t").key("k").value("v").headers(&own).timestamp(sent_at))
+        .await?
+        .await?;
     let consumer = subscribed(member(&broker))?;
     let (control, failed) = (consumer.control(), Notify::new());
-    let processor = consumer.process(Order::ByKey).dead_letter(&producer, "dlq").drain_timeout(LIMIT);
+    let processor =
+        consumer.process(Order::ByKey).dead_letter(&producer, "dlq").drain_timeout(LIMIT);
     let run = processor.run_until(failed.notified(), async |_| {
         failed.notify_one();
         Err(HandlerError::permanent("no money"))
     });
     timeout(LIMIT, run).await??;
-    let letter =
-        Consumer::builder(broker.bootstrap()).build()?.last_record(&TopicPartition::new("dlq", 0)).await?;
+    let letter = Consumer::builder(broker.bootstrap())
+        .build()?
+        .last_record(&TopicPartition::new("dlq", 0))
+        .await?;
     let letter = letter.ok_or("no dead letter")?;
     assert_eq!((letter.key_str()?, letter.value_str()?), ("k", "v"));
     assert!(letter.timestamp > sent.timestamp);
@@ -235,7 +254,8 @@ async fn processor_07_dead_letter_has_the_headers_of_kafka() -> TestResult {
         "message=no money",
         "copy=complete",
     ];
-    let expected = ["own=1".to_owned()].into_iter().chain(added.map(|added| format!("__dlq.errors.{added}")));
+    let expected =
+        ["own=1".to_owned()].into_iter().chain(added.map(|added| format!("__dlq.errors.{added}")));
     assert_eq!(letter.headers.iter().map(text).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
     assert_eq!(
         (committed(&broker).await?, control.metrics().get("dead-letters-total")),
@@ -250,7 +270,8 @@ async fn processor_07_large_dead_letter_waits_for_the_limit_that_the_status_name
     let cluster = milena_broker::EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
     cluster.create_topic("small", 1, 1).await?;
-    let producer = Producer::builder(cluster.bootstrap()).set("max.request.size", "1048576").build()?;
+    let producer =
+        Producer::builder(cluster.bootstrap()).set("max.request.size", "1048576").build()?;
     producer.send(Record::to("t").value(&vec![7; (1 << 20) - 100])).await?.await?;
     let builder = Consumer::builder(cluster.bootstrap()).group(String::from("g"));
     let processor = subscribed(builder.set("auto.offset.reset", "earliest"))?.process(Order::ByKey);
@@ -269,8 +290,9 @@ async fn processor_07_large_dead_letter_waits_for_the_limit_that_the_status_name
         Admin::new(cluster.bootstrap())?.incremental_alter_configs([alteration]).await?.all()?;
         wait_until(|| control.status().is_ready()).await
     };
-    let run =
-        processor.dead_letter(&producer, "small").run(async |_| Err(HandlerError::permanent("no money")));
+    let run = processor
+        .dead_letter(&producer, "small")
+        .run(async |_| Err(HandlerError::permanent("no money")));
     tokio::select! {
         ended = run => return Err(format!("the run has ended: {ended:?}").into()),
         repaired = repair => repaired?,
@@ -279,7 +301,8 @@ async fn processor_07_large_dead_letter_waits_for_the_limit_that_the_status_name
     Ok(())
 }
 
-/// The record at offset 0 hangs in a dependency. Its retries show that several timeouts have passed.
+/// The record at offset 0 hangs in a dependency. Its retries show that several timeouts have
+/// passed.
 #[tokio::test(flavor = "multi_thread")]
 async fn processor_17_outage_of_the_output_topic_writes_each_output_once() -> TestResult {
     let (broker, _dir) = broker(1).await?;
@@ -291,7 +314,8 @@ async fn processor_17_outage_of_the_output_topic_writes_each_output_once() -> Te
     let leader = output.leader("out", 0).ok_or("no leader")?;
     output.pause(leader)?;
     let (hangs, finished) = (Semaphore::new(0), Semaphore::new(0));
-    let processor = subscribed(member(&broker))?.process(Order::Unordered).drain_timeout(Duration::ZERO);
+    let processor =
+        subscribed(member(&broker))?.process(Order::Unordered).drain_timeout(Duration::ZERO);
     let run = processor.handler_timeout(Duration::from_millis(10)).run_until(
         finished.acquire_many(10),
         async |record| {
@@ -338,12 +362,19 @@ async fn processor_08_metrics_show_the_work_and_are_documented() -> TestResult {
     produce(&broker, 1, 0..5).await?;
     let consumer = subscribed(member(&broker))?;
     let control = consumer.control();
-    let run = tokio::spawn(consumer.process(Order::ByPartition).max_waiting_records(3).run(|_| pending()));
+    let run = tokio::spawn(
+        consumer.process(Order::ByPartition).max_waiting_records(3).run(|_| pending()),
+    );
     wait_until(|| control.metrics().get("records-in-progress") == Some(1.0)).await?;
     let metrics = control.metrics();
-    assert_eq!((metrics.get("records-waiting"), metrics.get("partitions-paused")), (Some(2.0), Some(1.0)));
-    wait_until(|| control.metrics().get("oldest-record-age-ms") > metrics.get("oldest-record-age-ms"))
-        .await?;
+    assert_eq!(
+        (metrics.get("records-waiting"), metrics.get("partitions-paused")),
+        (Some(2.0), Some(1.0))
+    );
+    wait_until(|| {
+        control.metrics().get("oldest-record-age-ms") > metrics.get("oldest-record-age-ms")
+    })
+    .await?;
     let documentation = std::fs::read_to_string("../../docs/metrics.md")?;
     for metric in metrics.iter().filter(|metric| metric.group == "consumer-processor-metrics") {
         let row = format!("`{}` | {}", metric.name, metric.help);
@@ -378,16 +409,18 @@ async fn processor_09_invalid_settings_are_refused() -> TestResult {
 async fn processor_10_tracker_commits_up_to_the_oldest_open_ticket() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..4).await?;
-    let mut partitions =
-        subscribed(member(&broker).set("max.poll.records", "2").set("enable.auto.offset.store", "false"))?
-            .into_partitions();
+    let mut partitions = subscribed(
+        member(&broker).set("max.poll.records", "2").set("enable.auto.offset.store", "false"),
+    )?
+    .into_partitions();
     let mut tracker = OffsetTracker::new(partitions.next().await?.ok_or("closed")?)?;
     let mut tickets = BTreeMap::new();
     while tickets.len() < 4 {
         let polled = tracker.poll().await?.ok_or("revoked")?;
         tickets.extend(polled.into_iter().map(|(record, ticket)| (record.offset, ticket)));
     }
-    for (offset, safe, waiting) in [(3, None, 4), (0, Some(1), 3), (2, Some(1), 3), (1, Some(4), 0)] {
+    for (offset, safe, waiting) in [(3, None, 4), (0, Some(1), 3), (2, Some(1), 3), (1, Some(4), 0)]
+    {
         tracker.finish(tickets.remove(&offset).ok_or("no ticket")?);
         tracker.reader().commit().await?;
         assert_eq!((tracker.safe_offset(), tracker.waiting()), (safe, waiting));
@@ -407,7 +440,10 @@ async fn processor_11_reader_learns_of_its_revocation_without_a_poll() -> TestRe
     let mut other = subscribed(member(&broker))?;
     let joining = tokio::spawn(async move { other.poll().await });
     timeout(LIMIT, revoked).await?;
-    assert!(timeout(Duration::ZERO, &mut lost).await.is_err(), "the rebalance waits for the reader");
+    assert!(
+        timeout(Duration::ZERO, &mut lost).await.is_err(),
+        "the rebalance waits for the reader"
+    );
     drop(reader);
     timeout(LIMIT, lost).await?;
     joining.abort();

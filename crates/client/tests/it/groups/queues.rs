@@ -5,13 +5,18 @@ use milena_broker::EmbeddedCluster;
 
 use super::*;
 
-/// A broker with three records, at whose start the group `q` stands. Its locks last longer than any test waits.
+/// A broker with three records, at whose start the group `q` stands. Its locks last longer than any
+/// test waits.
 async fn with_queue() -> Result<(Broker, tempfile::TempDir), Box<dyn std::error::Error>> {
     let (broker, dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
     let admin = Admin::new(broker.bootstrap())?;
-    let group = milena::admin::ConfigAlteration::new(milena::admin::ConfigResource::Group("q".to_owned()));
-    admin.incremental_alter_configs([group.set("share.record.lock.duration.ms", "60000")]).await?.all()?;
+    let group =
+        milena::admin::ConfigAlteration::new(milena::admin::ConfigResource::Group("q".to_owned()));
+    admin
+        .incremental_alter_configs([group.set("share.record.lock.duration.ms", "60000")])
+        .await?
+        .all()?;
     admin.alter_share_group_offsets("q", [(first(), 0)]).await?.all()?;
     Ok((broker, dir))
 }
@@ -23,7 +28,10 @@ fn worker(broker: &Broker) -> milena::Result<ShareConsumer> {
 }
 
 /// Polls once. Returns the records, if they have these offsets and delivery counts.
-async fn expect<const N: usize>(worker: &mut ShareConsumer, expected: [(i64, i16); N]) -> [ShareRecord; N] {
+async fn expect<const N: usize>(
+    worker: &mut ShareConsumer,
+    expected: [(i64, i16); N],
+) -> [ShareRecord; N] {
     let polled = tokio::time::timeout(LIMIT * 3 / 4, worker.poll()).await.expect("in time");
     let records = polled.expect("no error").expect("not closed");
     assert_eq!(
@@ -98,7 +106,9 @@ async fn share_12_record_renews_its_own_lock() -> TestResult {
     // A machine that stalls can lose the lock, so the test may need another attempt.
     for _ in 0..10 {
         produce(&broker, 1, 0..1).await?;
-        let Ok(Some(mut records)) = tokio::time::timeout(LIMIT, worker.poll()).await? else { continue };
+        let Ok(Some(mut records)) = tokio::time::timeout(LIMIT, worker.poll()).await? else {
+            continue;
+        };
         let record = records.remove(0).detach();
         let deadline = record.lock_deadline();
         record.keep_locked(LIMIT);
@@ -192,13 +202,17 @@ async fn share_48_name_of_a_consumer_group_is_refused() -> TestResult {
     Ok(())
 }
 
-/// With six partitions on three brokers, most share coordinators are not the coordinator of the group.
+/// With six partitions on three brokers, most share coordinators are not the coordinator of the
+/// group.
 #[tokio::test]
 async fn share_44_offset_calls_go_to_the_group_coordinator() -> TestResult {
     let cluster = EmbeddedCluster::builder().memory().start().await?;
     cluster.create_topic("t", 6, 3).await?;
     let admin = Admin::new(cluster.bootstrap())?;
-    admin.alter_share_group_offsets("q", (0..6).map(|id| (TopicPartition::new("t", id), 0))).await?.all()?;
+    admin
+        .alter_share_group_offsets("q", (0..6).map(|id| (TopicPartition::new("t", id), 0)))
+        .await?
+        .all()?;
     assert_eq!(admin.describe_group_progress(["q"]).await?.one()?.offsets?.len(), 6);
     Ok(admin.delete_share_group_offsets("q", ["t"]).await?.one()?)
 }

@@ -19,7 +19,9 @@ async fn consumer_08_cancelled_polls_lose_no_record() -> TestResult {
     consumer.subscribe(["t"])?;
     let (mut offsets, deadline) = (Vec::new(), std::time::Instant::now() + LIMIT);
     while offsets.len() < 100 && std::time::Instant::now() < deadline {
-        if let Poll::Ready(records) = pin!(consumer.poll()).poll(&mut Context::from_waker(Waker::noop())) {
+        if let Poll::Ready(records) =
+            pin!(consumer.poll()).poll(&mut Context::from_waker(Waker::noop()))
+        {
             offsets.extend(records?.iter().flatten().flatten().map(|record| record.offset));
         }
         tokio::task::yield_now().await;
@@ -55,8 +57,10 @@ async fn consumer_23_compressed_batch_is_returned_in_parts() -> TestResult {
 async fn consumer_22_record_above_both_limits_is_returned() -> TestResult {
     let (broker, _dir) = broker(2).await?;
     produce(&broker, 2, 0..4).await?;
-    let mut consumer =
-        member(&broker).set("fetch.max.bytes", "1").set("max.partition.fetch.bytes", "1").build()?;
+    let mut consumer = member(&broker)
+        .set("fetch.max.bytes", "1")
+        .set("max.partition.fetch.bytes", "1")
+        .build()?;
     consumer.subscribe(["t"])?;
     assert_eq!(read(&mut consumer, 4).await?, [0, 1, 2, 3]);
     Ok(broker.shutdown().await?)
@@ -69,7 +73,8 @@ async fn consumer_11_stream_commits_seeks_and_pauses_by_record() -> TestResult {
     let mut consumer = member(&broker).build()?;
     consumer.subscribe(["t"])?;
     let (control, mut stream) = (consumer.control(), consumer.stream());
-    let mut next = async |limit| Some(tokio::time::timeout(limit, stream.next()).await.ok()??.ok()?.offset);
+    let mut next =
+        async |limit| Some(tokio::time::timeout(limit, stream.next()).await.ok()??.ok()?.offset);
     assert_eq!([next(LIMIT).await, next(LIMIT).await], [Some(0), Some(1)]);
     control.commit_async().await?;
     assert_eq!(control.committed([first()]).await?[&first()], 2);
@@ -127,7 +132,8 @@ async fn consumer_04_broker_matches_its_pattern_or_refuses_it() -> TestResult {
 }
 
 /// The application only logs the error, and continues.
-/// A cluster with three batches of one record. A response with all three cannot be decoded from the second, while the guard lives.
+/// A cluster with three batches of one record. A response with all three cannot be decoded from the
+/// second, while the guard lives.
 async fn with_damaged_batch() -> Result<(EmbeddedCluster, impl Sized), Box<dyn std::error::Error>> {
     let cluster = EmbeddedCluster::builder().memory().brokers(1).start().await?;
     cluster.create_topic("t", 1, 1).await?;
@@ -152,7 +158,8 @@ async fn with_damaged_batch() -> Result<(EmbeddedCluster, impl Sized), Box<dyn s
 #[tokio::test]
 async fn consumer_27_transaction_ends_before_an_undecodable_batch() -> TestResult {
     let (cluster, _fault) = with_damaged_batch().await?;
-    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder =
+        Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let builder = builder.set("isolation.level", "read_committed").set("check.crcs", "false");
     let mut consumer = builder.auto_commit(false).build()?;
     consumer.subscribe(["t"])?;
@@ -160,8 +167,9 @@ async fn consumer_27_transaction_ends_before_an_undecodable_batch() -> TestResul
     let mut session = milena::producer::TransactSession::new(consumer, producer)?;
     let control = session.control();
     let mut batch = session.next().await?.ok_or("closed")?;
-    let offsets =
-        batch.records().map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
+    let offsets = batch
+        .records()
+        .map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
     assert_eq!(Vec::from_iter(offsets), [Ok(0), Err(Some(1))]);
     batch.commit().await?;
     assert_eq!(control.committed([first()]).await?[&first()], 1);
@@ -171,11 +179,13 @@ async fn consumer_27_transaction_ends_before_an_undecodable_batch() -> TestResul
 #[tokio::test]
 async fn consumer_27_commit_does_not_pass_an_undecodable_batch() -> TestResult {
     let (cluster, _fault) = with_damaged_batch().await?;
-    let builder = Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
+    let builder =
+        Consumer::builder(cluster.bootstrap()).group("g").set("auto.offset.reset", "earliest");
     let mut consumer = builder.set("check.crcs", "false").build()?;
     consumer.subscribe(["t"])?;
     let records = consumer.poll().await?.ok_or("closed")?;
-    let offsets = records.iter().map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
+    let offsets =
+        records.iter().map(|record| record.map(|read| read.offset).map_err(|error| error.offset()));
     assert_eq!(Vec::from_iter(offsets), [Ok(0), Err(Some(1))]);
     consumer.commit().await?;
     assert_eq!(consumer.control().committed([first()]).await?[&first()], 1);

@@ -14,7 +14,8 @@ async fn producer(broker: &Broker, id: &str) -> milena::Result<TransactionalProd
 }
 
 fn subscribed(builder: GroupConsumerBuilder) -> milena::Result<GroupConsumer> {
-    let mut consumer = builder.auto_commit(false).set("isolation.level", "read_committed").build()?;
+    let mut consumer =
+        builder.auto_commit(false).set("isolation.level", "read_committed").build()?;
     consumer.subscribe(["t"])?;
     Ok(consumer)
 }
@@ -39,8 +40,9 @@ async fn is_committed(mut batch: TransactBatch<'_>) -> milena::Result<bool> {
 /// Returns the committed results, when all transactions have ended.
 async fn results(broker: &Broker) -> Fallible<Vec<String>> {
     Producer::builder(broker.bootstrap()).build()?.send(result("end")).await?.await?;
-    let mut consumer =
-        Consumer::builder(broker.bootstrap()).isolation_level(IsolationLevel::ReadCommitted).build()?;
+    let mut consumer = Consumer::builder(broker.bootstrap())
+        .isolation_level(IsolationLevel::ReadCommitted)
+        .build()?;
     consumer.assign([(TopicPartition::new("out", 0), StartAt::Beginning)])?;
     let mut values = Vec::new();
     while values.pop_if(|last| last == "end").is_none() {
@@ -62,7 +64,10 @@ async fn transaction_errors_07_wrong_settings_fail_the_build() {
         let error = builder().transactional("a").set(key, value).build().await.unwrap_err();
         assert!(error.kind() == ErrorKind::Config && error.to_string().contains(key), "{error}");
     }
-    assert_eq!(builder().set("transactional.id", "a").build().unwrap_err().kind(), ErrorKind::Config);
+    assert_eq!(
+        builder().set("transactional.id", "a").build().unwrap_err().kind(),
+        ErrorKind::Config
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,13 +107,17 @@ async fn transactions_12_refused_record_prevents_the_commit() -> TestResult {
 async fn transactions_15_offsets_count_only_after_the_commit() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..3).await?;
-    let (mut consumer, mut producer) = (subscribed(member(&broker))?, producer(&broker, "a").await?);
+    let (mut consumer, mut producer) =
+        (subscribed(member(&broker))?, producer(&broker, "a").await?);
     let control = consumer.control();
     for expected in [None, Some(3)] {
         assert_eq!(read(&mut consumer, 3).await?, [0, 1, 2]);
         let mut transaction = producer.begin().await?;
         transaction.send_offsets(&consumer).await?;
-        assert!(timeout(Duration::from_millis(100), committed_offset(&control)).await.is_err(), "it waits");
+        assert!(
+            timeout(Duration::from_millis(100), committed_offset(&control)).await.is_err(),
+            "it waits"
+        );
         if expected.is_some() { transaction.commit().await } else { transaction.abort().await }?;
         assert_eq!(committed_offset(&control).await?, expected);
         control.rewind()?;
@@ -179,7 +188,8 @@ async fn transactions_16_seek_is_part_of_the_transaction() -> TestResult {
 async fn transactions_16_commit_of_the_control_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..1).await?;
-    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let mut session =
+        TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
     let control = session.control();
     let batch = copy(&mut session).await?;
     let record = batch.records().next().ok_or("no record")??;
@@ -218,11 +228,16 @@ async fn transactions_16_rewind_in_a_batch_repeats_nothing() -> TestResult {
 async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     assert!(
-        TransactSession::new(member(&broker).auto_commit(false).build()?, producer(&broker, "b").await?)
-            .is_err()
+        TransactSession::new(
+            member(&broker).auto_commit(false).build()?,
+            producer(&broker, "b").await?
+        )
+        .is_err()
     );
-    let (consumer, mut producer) =
-        (member(&broker).set("isolation.level", "read_committed").build()?, producer(&broker, "a").await?);
+    let (consumer, mut producer) = (
+        member(&broker).set("isolation.level", "read_committed").build()?,
+        producer(&broker, "a").await?,
+    );
     let of_offsets = producer.begin().await?.send_offsets(&consumer).await.unwrap_err();
     for error in [of_offsets, TransactSession::new(consumer, producer).unwrap_err()] {
         assert!(error.to_string().contains("enable.auto.commit=false"), "{error}");
@@ -234,9 +249,11 @@ async fn transactions_16_unsafe_consumer_is_refused() -> TestResult {
 async fn transactions_17_rebalance_waits_for_the_transaction() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..1).await?;
-    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let mut session =
+        TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
     let batch = copy(&mut session).await?;
-    let mut other = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
+    let mut other =
+        TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
     let other = tokio::spawn(async move { is_committed(copy(&mut other).await.ok()?).await.ok() });
     let admin = Admin::new(broker.bootstrap())?;
     while admin.describe_groups(["g"]).await?.all()?[0].members.len() < 2 {
@@ -257,7 +274,8 @@ async fn transactions_17_member_that_has_left_only_aborts() -> TestResult {
     let slow = subscribed(member(&broker).set("max.poll.interval.ms", "500"))?;
     let mut slow = TransactSession::new(slow, producer(&broker, "a").await?)?;
     let late = copy(&mut slow).await?;
-    let mut other = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
+    let mut other =
+        TransactSession::new(subscribed(member(&broker))?, producer(&broker, "b").await?)?;
     assert!(is_committed(copy(&mut other).await?).await?);
     assert!(!is_committed(late).await?);
     assert_eq!(results(&broker).await?, ["0"]);
@@ -347,14 +365,16 @@ async fn transactions_80_send_offsets_has_quiet_partitions() -> TestResult {
 async fn transactions_81_batch_of_a_deleted_topic_skips_nothing_of_the_new_one() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..2).await?;
-    let producer = Producer::builder(broker.bootstrap()).transactional("a").set("max.block.ms", "20000");
+    let producer =
+        Producer::builder(broker.bootstrap()).transactional("a").set("max.block.ms", "20000");
     let mut session = TransactSession::new(subscribed(member(&broker))?, producer.build().await?)?;
     let batch = copy(&mut session).await?;
     let admin = Admin::new(broker.bootstrap())?;
     admin.delete_topics(["t"]).await?.all()?;
     admin.create_topic(NewTopic::new("t").partitions(1)).await?;
     produce(&broker, 1, 10..13).await?;
-    // If the consumer has already left the old log, the transaction has no offset of it, and may be committed.
+    // If the consumer has already left the old log, the transaction has no offset of it, and may be
+    // committed.
     let old: &[&str] = if is_committed(batch).await? { &["0", "1"] } else { &[] };
     assert!(is_committed(copy(&mut session).await?).await?);
     assert_eq!(results(&broker).await?, [old, &["10", "11", "12"]].concat());
@@ -367,7 +387,8 @@ async fn transactions_16_batch_has_at_most_max_poll_records() -> TestResult {
     produce(&broker, 3, 0..6).await?;
     let consumer = subscribed(member(&broker).set("max.poll.records", "4"))?;
     let mut session = TransactSession::new(consumer, producer(&broker, "a").await?)?;
-    // A dropped batch comes again, so the loop ends when the consumer has fetched two partitions in time.
+    // A dropped batch comes again, so the loop ends when the consumer has fetched two partitions in
+    // time.
     let largest = async {
         loop {
             let count = session.next().await?.ok_or("closed")?.records().count();
@@ -384,9 +405,13 @@ async fn transactions_16_batch_has_at_most_max_poll_records() -> TestResult {
 async fn transactions_16_send_returns_a_permanent_failure() -> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..1).await?;
-    let mut session = TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
+    let mut session =
+        TransactSession::new(subscribed(member(&broker))?, producer(&broker, "a").await?)?;
     let batch = copy(&mut session).await?;
-    assert_eq!(batch.send(result(&"v".repeat(2 << 20))).await.unwrap_err().kind(), ErrorKind::RecordTooLarge);
+    assert_eq!(
+        batch.send(result(&"v".repeat(2 << 20))).await.unwrap_err().kind(),
+        ErrorKind::RecordTooLarge
+    );
     Ok(())
 }
 
@@ -399,21 +424,33 @@ async fn transactions_16_seek_after_a_dropped_batch_skips_its_record() -> TestRe
     drop(copy(&mut session).await?);
     session.control().seek(&first(), StartAt::Offset(1))?;
     drop(copy(&mut session).await?);
-    assert_eq!(committed_offset(&session.control()).await?, Some(1), "a restart skips the record too");
+    assert_eq!(
+        committed_offset(&session.control()).await?,
+        Some(1),
+        "a restart skips the record too"
+    );
     assert!(is_committed(copy(&mut session).await?).await?);
     assert_eq!(results(&broker).await?, ["1"]);
     Ok(())
 }
 
-async fn session_with_short_timeout(broker: &Broker, max_poll_records: &str) -> Fallible<TransactSession> {
+async fn session_with_short_timeout(
+    broker: &Broker,
+    max_poll_records: &str,
+) -> Fallible<TransactSession> {
     let consumer = subscribed(member(broker).set("max.poll.records", max_poll_records))?;
     let producer = Producer::builder(broker.bootstrap()).transactional("a");
-    Ok(TransactSession::new(consumer, producer.set("transaction.timeout.ms", "1000").build().await?)?)
+    Ok(TransactSession::new(
+        consumer,
+        producer.set("transaction.timeout.ms", "1000").build().await?,
+    )?)
 }
 
-/// Copies the next batch, and commits it only after its transaction has timed out. Returns the number of its records.
+/// Copies the next batch, and commits it only after its transaction has timed out. Returns the
+/// number of its records.
 async fn copy_too_slowly(session: &mut TransactSession, admin: &Admin) -> Fallible<usize> {
-    let epoch = async || Fallible::Ok(admin.describe_transactions(["a"]).await?.all()?[0].producer_epoch);
+    let epoch =
+        async || Fallible::Ok(admin.describe_transactions(["a"]).await?.all()?[0].producer_epoch);
     let epoch_before = epoch().await?;
     let batch = copy(session).await?;
     let mut ticks = tokio::time::interval(Duration::from_millis(50));
@@ -441,7 +478,10 @@ async fn transactions_83_batch_shrinks_after_a_timeout_and_grows_back() -> TestR
         sizes.extend(is_committed(batch).await?.then_some(count));
     }
     assert!(sizes[0] <= 4 && sizes.iter().max() == Some(&8), "{sizes:?}");
-    assert_eq!(results(&broker).await?, (0..100).map(|number| number.to_string()).collect::<Vec<_>>());
+    assert_eq!(
+        results(&broker).await?,
+        (0..100).map(|number| number.to_string()).collect::<Vec<_>>()
+    );
     Ok(())
 }
 
@@ -461,7 +501,8 @@ async fn transactions_83_batch_shrinks_after_it_has_exceeded_the_poll_interval()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_84_record_that_keeps_timing_out_is_an_error_that_names_the_setting() -> TestResult {
+async fn transactions_84_record_that_keeps_timing_out_is_an_error_that_names_the_setting()
+-> TestResult {
     let (broker, _dir) = broker(1).await?;
     produce(&broker, 1, 0..2).await?;
     let admin = Admin::new(broker.bootstrap())?;
@@ -472,7 +513,10 @@ async fn transactions_84_record_that_keeps_timing_out_is_an_error_that_names_the
     }
     let error = session.next().await.err().ok_or("the record is redelivered without an error")?;
     assert!(error.to_string().contains("`transaction.timeout.ms`"), "{error}");
-    assert_eq!((error.kind(), error.partition(), error.offset()), (ErrorKind::Timeout, Some(0), Some(0)));
+    assert_eq!(
+        (error.kind(), error.partition(), error.offset()),
+        (ErrorKind::Timeout, Some(0), Some(0))
+    );
 
     session.control().seek(&first(), StartAt::Offset(1))?;
     while !is_committed(copy(&mut session).await?).await? {}

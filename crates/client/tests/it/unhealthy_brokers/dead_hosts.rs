@@ -5,7 +5,8 @@ use std::time::Duration;
 use milena::{ErrorKind, Record};
 
 use super::support::{
-    AN_HOUR, LIMIT, TOPIC, TestResult, acknowledged, cluster, led_by, patient, read, send, suspected,
+    AN_HOUR, LIMIT, TOPIC, TestResult, acknowledged, cluster, led_by, patient, read, send,
+    suspected,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,7 +29,11 @@ async fn unhealthy_36_new_leader_gets_records_without_a_timeout() -> TestResult 
     for delivery in in_flight {
         acknowledged(delivery).await?;
     }
-    assert_ne!(cluster.leader(TOPIC, sick), Some(3), "a new leader must have acknowledged the records");
+    assert_ne!(
+        cluster.leader(TOPIC, sick),
+        Some(3),
+        "a new leader must have acknowledged the records"
+    );
     // When the dead host is back, it must not write the requests that are still in its sockets.
     gone.heal();
     cluster.wait("a full ISR", |cluster| cluster.isr(TOPIC, sick).len() == 3).await?;
@@ -72,8 +77,8 @@ async fn unhealthy_36_resumed_leader_writes_no_duplicates() -> TestResult {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unhealthy_35_and_37_dead_leader_delays_no_other_partition() -> TestResult {
-    // With a session timeout of an hour, the dead host stays the leader, and its records wait until the end of
-    // the test.
+    // With a session timeout of an hour, the dead host stays the leader, and its records wait until
+    // the end of the test.
     let cluster = cluster(AN_HOUR).await?;
     let builder = patient(&cluster).set("buffer.memory", "262144").set("batch.size", "1024");
     let producer = builder.build()?;
@@ -105,12 +110,14 @@ async fn unhealthy_35_and_37_dead_leader_delays_no_other_partition() -> TestResu
     }
     drop(blocked);
     // `close` fails the waiting records at its deadline.
-    let (closed, ()) =
-        tokio::join!(tokio::time::timeout(LIMIT, producer.close(Duration::from_millis(200))), async {
+    let (closed, ()) = tokio::join!(
+        tokio::time::timeout(LIMIT, producer.close(Duration::from_millis(200))),
+        async {
             for delivery in kept {
                 assert!(delivery.await.is_err(), "the host was dead all the time");
             }
-        });
+        }
+    );
     closed?.expect_err("records were not delivered");
     gone.heal();
     Ok(())
@@ -137,8 +144,8 @@ async fn unhealthy_37_buffer_full_error_names_the_dead_broker() -> TestResult {
             Err(refused) => break refused,
         }
     };
-    // The first record may have started to wait before the broker was suspected. At the deadline, the error must
-    // name the broker in any case.
+    // The first record may have started to wait before the broker was suspected. At the deadline,
+    // the error must name the broker in any case.
     assert_eq!(refused.kind(), ErrorKind::BufferFull);
     assert!(refused.to_string().starts_with("broker 3 (127.0.0.1:"), "{refused}");
     Ok(())

@@ -6,7 +6,9 @@ use std::time::Instant;
 
 use milena_broker::{EmbeddedCluster, FaultGuard, Intercept, InterceptAction};
 use milena_protocol::ApiKey;
-use milena_protocol::messages::{MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse};
+use milena_protocol::messages::{
+    MetadataRequest, MetadataResponse, ProduceRequest, ProduceResponse,
+};
 use milena_protocol::records::{BatchHeader, RecordBatches};
 
 use super::support::{Error, TOPIC};
@@ -72,7 +74,8 @@ impl ObservedResult {
         Some((found.leader_id, found.leader_epoch))
     }
 
-    /// The base offset of a batch that was written to the partition, if this is a produce response for it.
+    /// The base offset of a batch that was written to the partition, if this is a produce response
+    /// for it.
     pub(crate) fn written(&self, partition: i32) -> Option<i64> {
         let Body::Produce(response) = &self.body else { return None };
         let mut of_topic = response.responses.iter().flat_map(|topic| &topic.partition_responses);
@@ -87,7 +90,11 @@ impl ObservedResult {
 }
 
 /// The batches of a partition, read from the files of one replica after the cluster has stopped.
-pub(crate) fn batches(cluster: &Path, broker: i32, partition: i32) -> Result<Vec<BatchHeader>, Error> {
+pub(crate) fn batches(
+    cluster: &Path,
+    broker: i32,
+    partition: i32,
+) -> Result<Vec<BatchHeader>, Error> {
     let log = format!("broker-{broker}/logs/{TOPIC}-{partition}/00000000000000000000.log");
     let batches = RecordBatches::new(std::fs::read(cluster.join(log))?.into());
     batches.map(|batch| Ok(*batch?.header())).collect()

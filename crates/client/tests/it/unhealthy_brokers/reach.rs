@@ -10,8 +10,8 @@ use milena_protocol::records::BatchHeader;
 
 use super::observed::{ObservedResult, Observer, batches};
 use super::support::{
-    AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged, asked_because,
-    assert_written, cluster, led_by, patient, send, send_all, start, suspected,
+    AN_HOUR, Error, LIMIT, PARTITIONS, TOPIC, TestResult, acknowledged, all_acknowledged,
+    asked_because, assert_written, cluster, led_by, patient, send, send_all, start, suspected,
 };
 
 /// The minimum interval between two metadata requests while a broker is suspected.
@@ -33,16 +33,21 @@ async fn reach_1_records_go_to_the_new_leader_as_soon_as_known() -> TestResult {
     all_acknowledged(send_all(&producer, PARTITIONS, 10..200).await?).await?;
 
     let responses = observer.take();
-    let moved = |response: &ObservedResult| response.leader(sick).is_some_and(|(leader, _)| leader != 3);
+    let moved =
+        |response: &ObservedResult| response.leader(sick).is_some_and(|(leader, _)| leader != 3);
     let named = responses.iter().position(moved).ok_or("no response has named a new leader")?;
     let written = responses.iter().position(|response| response.written(sick).is_some());
     let written = written.ok_or("no broker has written the records")?;
     assert!(named < written, "the records were sent before the new leader was known");
-    assert_eq!(Some(responses[written].by), responses[named].leader(sick).map(|(leader, _)| leader));
-    // The client has requested metadata at the allowed interval all the time, and has sent the records as soon as
-    // it knew the new leader.
-    let asked =
-        |responses: &[ObservedResult]| responses.iter().filter(|response| response.is_metadata()).count();
+    assert_eq!(
+        Some(responses[written].by),
+        responses[named].leader(sick).map(|(leader, _)| leader)
+    );
+    // The client has requested metadata at the allowed interval all the time, and has sent the
+    // records as soon as it knew the new leader.
+    let asked = |responses: &[ObservedResult]| {
+        responses.iter().filter(|response| response.is_metadata()).count()
+    };
     let from = responses.first().ok_or("no answers")?.at;
     for part in [&responses[..=named], &responses[named..=written]] {
         let allowed = steps(part.last().map_or(from, |response| response.at) - part[0].at) + 1;
@@ -66,7 +71,10 @@ async fn reach_1_other_partitions_do_not_wait_for_a_dead_broker() -> TestResult 
         sent.into_iter().partition(|(partition, ..)| *partition == sick);
     all_acknowledged(of_the_healthy).await?;
     for (_, number, delivery) in &mut of_the_sick {
-        assert!(delivery.result().is_none(), "record {number} was acknowledged although its leader is dead");
+        assert!(
+            delivery.result().is_none(),
+            "record {number} was acknowledged although its leader is dead"
+        );
     }
     // The host is back. It has stayed the leader.
     gone.heal();
@@ -84,8 +92,8 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic(TOPIC, 1, 1).await?;
     for number in 0..100 {
-        // The client asks the brokers in random order. The live broker answers only after the dead one was
-        // asked.
+        // The client asks the brokers in random order. The live broker answers only after the dead
+        // one was asked.
         cluster.pause(1)?;
         let list = format!("{},{}", dead.local_addr()?, cluster.bootstrap());
         let producer = patient(&cluster).set("bootstrap.servers", &list).build()?;
@@ -94,7 +102,8 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
             let asked = connection_to(&dead).await?;
             assert!(
                 is_client_waiting(&asked)?,
-                "the client has closed the connection to the dead host before the live broker has answered"
+                "the client has closed the connection to the dead host before the live broker has \
+                 answered"
             );
             cluster.resume(1)?;
             Ok::<TcpStream, Error>(asked)
@@ -110,11 +119,14 @@ async fn reach_3_dead_bootstrap_host_does_not_delay_the_first_record() -> TestRe
 
 /// Waits until a client connects to the dead host and sends a request.
 async fn connection_to(dead: &TcpListener) -> Result<TcpStream, Error> {
-    let (until, mut ticks) = (Instant::now() + LIMIT, tokio::time::interval(Duration::from_millis(2)));
+    let (until, mut ticks) =
+        (Instant::now() + LIMIT, tokio::time::interval(Duration::from_millis(2)));
     loop {
         match dead.accept() {
             Ok((stream, _)) => return Ok(stream),
-            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock && Instant::now() < until => {
+            Err(error)
+                if error.kind() == std::io::ErrorKind::WouldBlock && Instant::now() < until =>
+            {
                 ticks.tick().await;
             }
             Err(error) => return Err(error.into()),
@@ -139,19 +151,22 @@ fn is_client_waiting(stream: &TcpStream) -> Result<bool, Error> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "second tier: it is slow"]
 async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResult {
-    // Two of the five brokers do not depend on the slow one: it has no replicas of their partitions.
+    // Two of the five brokers do not depend on the slow one: it has no replicas of their
+    // partitions.
     const SLOW: i32 = 3;
     const ALL: std::ops::Range<i32> = 0..5;
-    // The stalls are shorter than the session timeout and replica.lag.time.max.ms, so leaders and ISRs do not
-    // change.
+    // The stalls are shorter than the session timeout and replica.lag.time.max.ms, so leaders and
+    // ISRs do not change.
     let dir = tempfile::tempdir()?;
     let builder = EmbeddedCluster::builder().data_dir(dir.path()).session_timeout(AN_HOUR);
-    let cluster = start(builder.configure(|config| config.replica_lag_time_max = AN_HOUR), ALL.end).await?;
+    let cluster =
+        start(builder.configure(|config| config.replica_lag_time_max = AN_HOUR), ALL.end).await?;
     let producer = patient(&cluster).set("client.id", "observed").set("acks", "all").build()?;
     all_acknowledged(send_all(&producer, ALL, 0..20).await?).await?;
     let epochs = || -> Vec<_> {
         let cluster = &producer.metadata().view().cluster;
-        ALL.map(|id| cluster.partition(TOPIC, id).map(|found| (found.leader, found.leader_epoch))).collect()
+        ALL.map(|id| cluster.partition(TOPIC, id).map(|found| (found.leader, found.leader_epoch)))
+            .collect()
     };
     let epochs_before = epochs();
 
@@ -168,11 +183,12 @@ async fn reach_4_slow_broker_costs_four_metadata_requests_a_second() -> TestResu
         let begun = Instant::now();
         cluster.pause(SLOW)?;
         let in_flight = send_all(&producer, ALL, sent + 20..sent + 50).await?;
-        // The minimum for a suspicion is half a second. Each fourth stall is longer, so that more requests
-        // are allowed.
+        // The minimum for a suspicion is half a second. Each fourth stall is longer, so that more
+        // requests are allowed.
         let length = STEP * if stall % 4 == 3 { 6 } else { 2 };
         while begun.elapsed() < length {
-            asked_because(&producer, |reason| matches!(reason, RefreshReason::Unresponsive(_))).await?;
+            asked_because(&producer, |reason| matches!(reason, RefreshReason::Unresponsive(_)))
+                .await?;
         }
         cluster.resume(SLOW)?;
         all_acknowledged(in_flight).await?;
@@ -221,10 +237,12 @@ async fn reach_5_faults_cause_no_loss_duplicate_or_reordering() -> TestResult {
     let mut sent = 0;
     for scenario in ["dead", "dead for clients", "paused", "flapping", "slow", "killed"] {
         let victim = cluster.leader(TOPIC, 0).ok_or("no leader")?;
-        // On a busy machine, the sessions of both followers may have ended just before the fault. Then no broker can take over.
+        // On a busy machine, the sessions of both followers may have ended just before the fault.
+        // Then no broker can take over.
         let is_irreplaceable = |cluster: &EmbeddedCluster| cluster.isr(TOPIC, 0) == [victim];
         let is_replaced = |cluster: &EmbeddedCluster| {
-            cluster.leader(TOPIC, 0).is_some_and(|leader| leader != victim) || is_irreplaceable(cluster)
+            cluster.leader(TOPIC, 0).is_some_and(|leader| leader != victim)
+                || is_irreplaceable(cluster)
         };
         let mut in_flight = Vec::new();
         let mut more = async || {

@@ -22,17 +22,22 @@ pub(crate) const TOPIC: &str = "orders";
 /// The partitions of a cluster with three brokers.
 pub(crate) const PARTITIONS: Range<i32> = 0..3;
 
-/// Starts three brokers, each with one partition. A dead broker is replaced after `session`. As a follower, it delays the
-/// partitions of the others until then, or by half a second if it is never replaced.
+/// Starts three brokers, each with one partition. A dead broker is replaced after `session`. As a
+/// follower, it delays the partitions of the others until then, or by half a second if it is never
+/// replaced.
 pub(crate) async fn cluster(session: Duration) -> Result<EmbeddedCluster, Error> {
-    // On a busy machine, a short lag time also removes healthy followers from the ISR. Then none can replace the leader.
+    // On a busy machine, a short lag time also removes healthy followers from the ISR. Then none
+    // can replace the leader.
     let lag_time = if session < AN_HOUR { AN_HOUR } else { Duration::from_millis(500) };
     let builder = EmbeddedCluster::builder().session_timeout(session);
     start(builder.configure(move |config| config.replica_lag_time_max = lag_time), 3).await
 }
 
 /// Starts this number of brokers, each with one partition.
-pub(crate) async fn start(builder: EmbeddedClusterBuilder, brokers: i32) -> Result<EmbeddedCluster, Error> {
+pub(crate) async fn start(
+    builder: EmbeddedClusterBuilder,
+    brokers: i32,
+) -> Result<EmbeddedCluster, Error> {
     let cluster = builder.brokers(brokers).start().await?;
     cluster.create_topic_with(TOPIC, brokers, 3, &[("min.insync.replicas", "1")]).await?;
     let leaders: BTreeSet<_> =
@@ -54,7 +59,11 @@ pub(crate) fn patient(cluster: &EmbeddedCluster) -> ProducerBuilder {
     timeouts.into_iter().fold(builder, |builder, key| builder.set(key, &hour))
 }
 
-pub(crate) async fn send(producer: &Producer, partition: i32, number: u32) -> Result<Delivery, Error> {
+pub(crate) async fn send(
+    producer: &Producer,
+    partition: i32,
+    number: u32,
+) -> Result<Delivery, Error> {
     let value = number.to_string();
     Ok(producer.send(Record::to(TOPIC).partition(partition).value(&value)).await?)
 }
@@ -64,14 +73,20 @@ pub(crate) async fn acknowledged(delivery: Delivery) -> Result<RecordMetadata, E
 }
 
 /// Reads the numbers in a partition, in order, up to and including `last`.
-pub(crate) async fn read(cluster: &EmbeddedCluster, partition: i32, last: u32) -> Result<Vec<u32>, Error> {
+pub(crate) async fn read(
+    cluster: &EmbeddedCluster,
+    partition: i32,
+    last: u32,
+) -> Result<Vec<u32>, Error> {
     let mut consumer = Consumer::builder(cluster.bootstrap()).build()?;
     consumer.assign([(TopicPartition::new(TOPIC, partition), StartAt::Beginning)])?;
     let mut numbers = Vec::new();
     while numbers.last() != Some(&last) {
         let fetched = tokio::time::timeout(LIMIT, consumer.poll()).await??.ok_or("closed")?;
         for record in &fetched {
-            numbers.push(std::str::from_utf8(&record?.value.ok_or("a record without a value")?)?.parse()?);
+            numbers.push(
+                std::str::from_utf8(&record?.value.ok_or("a record without a value")?)?.parse()?,
+            );
         }
     }
     consumer.close().await;
@@ -120,7 +135,10 @@ pub(crate) async fn all_acknowledged(sent: Vec<Sent>) -> TestResult {
 
 /// The partition that broker `id` leads.
 pub(crate) fn led_by(cluster: &EmbeddedCluster, id: i32) -> i32 {
-    PARTITIONS.into_iter().find(|partition| cluster.leader(TOPIC, *partition) == Some(id)).unwrap_or(-1)
+    PARTITIONS
+        .into_iter()
+        .find(|partition| cluster.leader(TOPIC, *partition) == Some(id))
+        .unwrap_or(-1)
 }
 
 /// Waits until the producer has refreshed its metadata because the broker does not answer.
@@ -129,7 +147,10 @@ pub(crate) async fn suspected(producer: &Producer, broker: i32) -> TestResult {
 }
 
 /// Waits until the producer has completed a metadata refresh with this reason.
-pub(crate) async fn asked_because(producer: &Producer, is_it: impl Fn(RefreshReason) -> bool) -> TestResult {
+pub(crate) async fn asked_because(
+    producer: &Producer,
+    is_it: impl Fn(RefreshReason) -> bool,
+) -> TestResult {
     let metadata = producer.metadata();
     let asks = async {
         let mut version = 0;

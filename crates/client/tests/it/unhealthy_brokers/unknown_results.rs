@@ -12,7 +12,8 @@ use super::support::{Error, LIMIT, TOPIC, TestResult, patient, send};
 async fn start() -> Result<(EmbeddedCluster, Producer), Error> {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await?;
     cluster.create_topic_with(TOPIC, 1, 1, &[]).await?;
-    let producer = patient(&cluster).set("linger.ms", "60000").set("retry.backoff.ms", "1").build()?;
+    let producer =
+        patient(&cluster).set("linger.ms", "60000").set("retry.backoff.ms", "1").build()?;
     send(&producer, 0, 0).await.map(drop)?;
     producer.flush().await?;
     Ok((cluster, producer))

@@ -11,11 +11,12 @@ use crate::consumer::subscription_state::WantedFetch;
 use crate::consumer::{FetchStart, Handling, StartAt};
 
 impl FetchBuffer {
-    /// Replaces the partitions. A partition that remains assigned with the same start position keeps its state: if it has failed, it stays
-    /// stopped.
+    /// Replaces the partitions. A partition that remains assigned with the same start position
+    /// keeps its state: if it has failed, it stays stopped.
     pub(in crate::consumer) fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>) {
         self.with(|state| {
-            let dropped = state.partitions.keys().filter(|partition| !starts.contains_key(partition));
+            let dropped =
+                state.partitions.keys().filter(|partition| !starts.contains_key(partition));
             state.remove(&dropped.cloned().collect());
             for (partition, start) in starts {
                 match state.partitions.get_mut(&partition) {
@@ -30,7 +31,8 @@ impl FetchBuffer {
         });
     }
 
-    /// Adds partitions of a group, each with its assigned topic id. They are not fetched before [`open`](Self::open).
+    /// Adds partitions of a group, each with its assigned topic id. They are not fetched before
+    /// [`open`](Self::open).
     pub(in crate::consumer) fn announce(&self, partitions: &BTreeMap<TopicPartition, Uuid>) {
         self.with(|state| {
             for (partition, topic_id) in partitions {
@@ -54,12 +56,19 @@ impl FetchBuffer {
         self.with(|state| state.remove(partitions));
     }
 
-    /// Stops delivering records of the topics for which `is_subscribed` is false. Does nothing if a newer subscription was already applied,
-    /// because the driver may still be applying the previous one while the application changes it.
+    /// Stops delivering records of the topics for which `is_subscribed` is false. Does nothing if a
+    /// newer subscription was already applied, because the driver may still be applying the
+    /// previous one while the application changes it.
     ///
-    /// Returns true if a topic was resubscribed before its partitions were removed. Those partitions stay hidden until they are assigned
-    /// again. It must not matter whether their revocation has begun, because the driver can begin it between any two calls of the application.
-    pub(in crate::consumer) fn select(&self, version: u64, is_subscribed: impl Fn(&str) -> bool) -> bool {
+    /// Returns true if a topic was resubscribed before its partitions were removed. Those
+    /// partitions stay hidden until they are assigned again. It must not matter whether their
+    /// revocation has begun, because the driver can begin it between any two calls of the
+    /// application.
+    pub(in crate::consumer) fn select(
+        &self,
+        version: u64,
+        is_subscribed: impl Fn(&str) -> bool,
+    ) -> bool {
         let mut has_returned = false;
         // The filter may be the application's code, so it runs without the lock.
         for partition in self.partitions_with(|_| true) {
@@ -81,7 +90,11 @@ impl FetchBuffer {
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
-    pub(in crate::consumer) fn set_paused(&self, partition: &TopicPartition, is_paused: bool) -> bool {
+    pub(in crate::consumer) fn set_paused(
+        &self,
+        partition: &TopicPartition,
+        is_paused: bool,
+    ) -> bool {
         self.with(|state| {
             if !is_paused {
                 state.forget_end_of_paused(partition);
@@ -90,7 +103,8 @@ impl FetchBuffer {
         })
     }
 
-    /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is not assigned.
+    /// Drops the fetched records of a partition, and continues at `start`. Returns false if it is
+    /// not assigned.
     pub(in crate::consumer) fn seek(&self, partition: &TopicPartition, start: StartAt) -> bool {
         self.with(|state| {
             let Some(buffered) = state.partitions.get_mut(partition) else { return false };
@@ -113,8 +127,9 @@ impl FetchBuffer {
         })
     }
 
-    /// Goes back to the last confirmed commit or seek. With auto-commit, the handled records count as committed. Returns the seek
-    /// that was waiting for the commit of a transaction, and is now discarded.
+    /// Goes back to the last confirmed commit or seek. With auto-commit, the handled records count
+    /// as committed. Returns the seek that was waiting for the commit of a transaction, and is now
+    /// discarded.
     pub(in crate::consumer) fn rewind(
         &self,
         partition: &TopicPartition,
@@ -123,7 +138,8 @@ impl FetchBuffer {
         self.with(|state| {
             let buffered = state.restart(partition)?;
             let (id, discarded) = (buffered.id, buffered.offsets().deferred_seek());
-            buffered.start = buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
+            buffered.start =
+                buffered.offsets().rewound(id, has_auto_commit).unwrap_or(buffered.start);
             discarded
         })
     }
@@ -143,32 +159,54 @@ impl FetchBuffer {
         self.partitions_with(|buffered| buffered.offsets().position().is_some())
     }
 
-    fn partitions_with(&self, is_wanted: fn(&mut BufferedPartition) -> bool) -> Vec<TopicPartition> {
+    fn partitions_with(
+        &self,
+        is_wanted: fn(&mut BufferedPartition) -> bool,
+    ) -> Vec<TopicPartition> {
         self.collect(|partition, buffered| is_wanted(buffered).then(|| partition.clone()))
     }
 
-    /// Takes the partitions that have changed since the last call. None means that the driver must drop the partition.
+    /// Takes the partitions that have changed since the last call. None means that the driver must
+    /// drop the partition.
     pub(in crate::consumer) fn take_changes(&self) -> Vec<(TopicPartition, Option<WantedFetch>)> {
         let wanted = |buffered: &BufferedPartition| {
             let BufferedPartition { id, start, owned_topic_id, ownership, health, .. } = *buffered;
             let is_read = ownership == Ownership::Owned && health != PartitionHealth::Failed;
-            is_read.then_some(WantedFetch { id, start, owned_topic_id, is_paused: !buffered.is_readable() })
+            is_read.then_some(WantedFetch {
+                id,
+                start,
+                owned_topic_id,
+                is_paused: !buffered.is_readable(),
+            })
         };
         self.with(|state| {
             state.review_crowded_shares();
             let changed = std::mem::take(&mut state.changed).into_iter();
             changed
-                .map(|partition| (partition.clone(), state.partitions.get(&partition).and_then(wanted)))
+                .map(|partition| {
+                    (partition.clone(), state.partitions.get(&partition).and_then(wanted))
+                })
                 .collect()
         })
     }
 }
 
 impl BufferState {
-    fn add(&mut self, partition: TopicPartition, start: StartAt, topic_id: Uuid, ownership: Ownership) {
+    fn add(
+        &mut self,
+        partition: TopicPartition,
+        start: StartAt,
+        topic_id: Uuid,
+        ownership: Ownership,
+    ) {
         self.clear(&partition);
-        let buffered =
-            BufferedPartition::new(self.last_id.advance(), start, topic_id, ownership, self.options.handling);
+        let buffered = BufferedPartition::new(
+            self.last_id.advance(),
+            start,
+            topic_id,
+            ownership,
+            self.options.handling,
+        );
         self.partitions.insert(partition, buffered);
     }
 
@@ -222,8 +260,9 @@ impl BufferState {
         }
     }
 
-    /// Fetches a paused partition again from its position, if its end was found before. The log may have grown during the pause, so a
-    /// program that resumes and reads to the end needs a new [`EndReached`](crate::consumer::FetchOutcome::EndReached), and not the old one.
+    /// Fetches a paused partition again from its position, if its end was found before. The log may
+    /// have grown during the pause, so a program that resumes and reads to the end needs a new
+    /// [`EndReached`](crate::consumer::FetchOutcome::EndReached), and not the old one.
     fn forget_end_of_paused(&mut self, partition: &TopicPartition) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
         if !buffered.is_paused

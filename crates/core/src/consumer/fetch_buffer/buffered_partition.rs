@@ -8,7 +8,8 @@ use milena_protocol::Uuid;
 use crate::cluster::NodeId;
 use crate::consumer::fetched_batches::StreamLease;
 use crate::consumer::{
-    ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, Handling, PartitionOffsets, StartAt,
+    ConsumerConfig, FetchId, FetchPosition, FetchStart, FetchedBatches, Handling, PartitionOffsets,
+    StartAt,
 };
 use crate::error::Error;
 
@@ -60,8 +61,8 @@ pub(super) enum PartitionHealth {
 pub(in crate::consumer) struct BufferedPartition {
     /// The start position that was given with the assignment. A seek does not change it.
     pub(super) assigned_start: StartAt,
-    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is neither read nor committed. [`Uuid::ZERO`] if the
-    /// partition is assigned by name.
+    /// The id of the assigned topic (KIP-848). A recreated topic with the same name is neither read
+    /// nor committed. [`Uuid::ZERO`] if the partition is assigned by name.
     pub(super) owned_topic_id: Uuid,
     pub(super) id: FetchId,
     /// Where the driver starts when it sees a new `id`.
@@ -74,7 +75,8 @@ pub(in crate::consumer) struct BufferedPartition {
     pub(super) unread: UnreadRecords,
     pub(super) log: LogBounds,
     pub(super) reader: ReaderState,
-    /// This field does not include a stream's latest progress, so read it through [`offsets`](Self::offsets).
+    /// This field does not include a stream's latest progress, so read it through
+    /// [`offsets`](Self::offsets).
     offsets: PartitionOffsets,
 }
 
@@ -85,7 +87,8 @@ pub(super) struct UnreadRecords {
     pub(super) current: Option<FetchedBatches>,
     /// The broker that `current` came from.
     pub(super) current_node: NodeId,
-    /// Whether the reader is verifying the batches that will become `current`. It does so outside the lock.
+    /// Whether the reader is verifying the batches that will become `current`. It does so outside
+    /// the lock.
     pub(super) is_verifying: bool,
     pub(super) queue: VecDeque<BufferedItem>,
     /// The size of `queue`.
@@ -170,8 +173,13 @@ impl BufferedPartition {
         (offset < current.next_offset).then_some((current, offset))
     }
 
-    /// Takes the next part of the verified batches. A stream moves the position itself, as it returns the records.
-    pub(super) fn take_part(&mut self, max_records: i64, is_stream: bool) -> Option<FetchedBatches> {
+    /// Takes the next part of the verified batches. A stream moves the position itself, as it
+    /// returns the records.
+    pub(super) fn take_part(
+        &mut self,
+        max_records: i64,
+        is_stream: bool,
+    ) -> Option<FetchedBatches> {
         self.end_lease();
         let (current, offset) = self.remaining_batches()?;
         let mut part = current.part(offset, max_records);
@@ -201,30 +209,39 @@ impl BufferedPartition {
     }
 
     pub(super) fn has_unread(&self) -> bool {
-        self.remaining_batches().is_some() || self.unread.is_verifying || !self.unread.queue.is_empty()
+        self.remaining_batches().is_some()
+            || self.unread.is_verifying
+            || !self.unread.queue.is_empty()
     }
 
-    /// Moves the position after the last record that a stream has returned. Each request for a record counts as a poll.
+    /// Moves the position after the last record that a stream has returned. Each request for a
+    /// record counts as a poll.
     fn follow_stream(&mut self, next_offset: i64) {
-        let (Some(current), Some(position)) = (&self.unread.current, self.offsets.position()) else { return };
+        let (Some(current), Some(position)) = (&self.unread.current, self.offsets.position())
+        else {
+            return;
+        };
         if position.offset >= next_offset {
             return;
         }
         let last = next_offset - 1;
         if position.offset < last {
-            self.offsets.polled(current.position_at(last), current.records_end(position.offset, last));
+            self.offsets
+                .polled(current.position_at(last), current.records_end(position.offset, last));
         }
         self.offsets.handled();
-        // A stream stops on a marker only at the end of a fetch. A program that stores offsets gets here for each record.
+        // A stream stops on a marker only at the end of a fetch. A program that stores offsets gets
+        // here for each record.
         let is_at_end = next_offset >= current.next_offset;
-        let records_end = if is_at_end { current.records_end(last, next_offset) } else { Some(next_offset) };
+        let records_end =
+            if is_at_end { current.records_end(last, next_offset) } else { Some(next_offset) };
         self.offsets.polled(current.position_at(next_offset), records_end);
     }
 }
 
 impl UnreadRecords {
-    /// Queues a response, and merges small responses. Otherwise an application that commits after each poll would fall further and further
-    /// behind.
+    /// Queues a response, and merges small responses. Otherwise an application that commits after
+    /// each poll would fall further and further behind.
     pub(super) fn push(&mut self, node: NodeId, fetched: FetchedBatches, config: &ConsumerConfig) {
         self.bytes += fetched.size;
         match self.queue.back_mut() {
@@ -239,9 +256,9 @@ impl UnreadRecords {
 
     /// Returns the brokers that the queued batches came from.
     pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.queue
-            .iter()
-            .filter_map(|item| if let BufferedItem::Batches(node, _) = item { Some(*node) } else { None })
+        self.queue.iter().filter_map(|item| {
+            if let BufferedItem::Batches(node, _) = item { Some(*node) } else { None }
+        })
     }
 
     pub(super) fn pop(&mut self) -> Option<BufferedItem> {

@@ -9,21 +9,29 @@ use crate::consumer::fetched_batches::SparseResponses;
 use crate::consumer::{FetchId, FetchPosition, FetchedBatches, Handling};
 use crate::error::Error;
 
-/// The next fetch from a broker is sent when less than this fraction of fetch.max.bytes is unread. This keeps the application busy with
-/// little memory.
+/// The next fetch from a broker is sent when less than this fraction of fetch.max.bytes is unread.
+/// This keeps the application busy with little memory.
 const READ_AHEAD_SHARE: usize = 4;
 
 impl FetchBuffer {
-    /// Adds fetched batches. Returns false and drops them if they were requested before the last assignment or seek.
-    pub(in crate::consumer) fn push(&self, id: FetchId, node: NodeId, fetched: FetchedBatches) -> bool {
+    /// Adds fetched batches. Returns false and drops them if they were requested before the last
+    /// assignment or seek.
+    pub(in crate::consumer) fn push(
+        &self,
+        id: FetchId,
+        node: NodeId,
+        fetched: FetchedBatches,
+    ) -> bool {
         self.with(|state| {
             let partition = fetched.partition.clone();
             if state.compactor.is_due(&fetched, state.partitions.len()) {
                 state.release_sparse_responses();
             }
-            let is_at_end = state.options.reports_ends && fetched.next_offset >= fetched.high_watermark;
+            let is_at_end =
+                state.options.reports_ends && fetched.next_offset >= fetched.high_watermark;
             let buffered = state.current(id, &partition);
-            let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed) else {
+            let Some(buffered) = buffered.filter(|known| known.health != PartitionHealth::Failed)
+            else {
                 return false;
             };
             buffered.health = PartitionHealth::Good;
@@ -50,17 +58,30 @@ impl FetchBuffer {
         })
     }
 
-    /// Ends the reading of a partition with an error. The application gets it after the unread records.
+    /// Ends the reading of a partition with an error. The application gets it after the unread
+    /// records.
     pub(in crate::consumer) fn fail(&self, id: FetchId, partition: &TopicPartition, error: Error) {
         self.push_error(id, partition, error, PartitionHealth::Failed);
     }
 
-    /// Reports an error to the application while the driver keeps retrying. No further error is reported until a fetch has succeeded.
-    pub(in crate::consumer) fn report(&self, id: FetchId, partition: &TopicPartition, error: Error) {
+    /// Reports an error to the application while the driver keeps retrying. No further error is
+    /// reported until a fetch has succeeded.
+    pub(in crate::consumer) fn report(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        error: Error,
+    ) {
         self.push_error(id, partition, error, PartitionHealth::Retrying);
     }
 
-    fn push_error(&self, id: FetchId, partition: &TopicPartition, error: Error, health: PartitionHealth) {
+    fn push_error(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        error: Error,
+        health: PartitionHealth,
+    ) {
         self.with(|state| {
             let Some(buffered) = state.current(id, partition) else { return };
             if ![health, PartitionHealth::Failed].contains(&buffered.health) {
@@ -81,16 +102,19 @@ impl FetchBuffer {
         topic_id: Uuid,
     ) {
         self.with(|state| {
-            // Held records wait for the commit of their start, which is impossible once their topic is deleted.
+            // Held records wait for the commit of their start, which is impossible once their topic
+            // is deleted.
             let handling = state.options.handling;
-            if let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id)
+            if let Some(buffered) =
+                state.partitions.get_mut(partition).filter(|known| known.id == id)
                 && buffered.is_held(handling, &self.config)
                 && !buffered.offsets().is_of_topic(topic_id)
             {
                 buffered.unread.current = None;
                 state.drop_queue(partition);
             }
-            let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id) else {
+            let Some(buffered) = state.partitions.get_mut(partition).filter(|known| known.id == id)
+            else {
                 return;
             };
             if buffered.has_unread() {
@@ -98,7 +122,8 @@ impl FetchBuffer {
                 buffered.unread.queue.push_back(BufferedItem::Batches(NodeId::MIN, empty));
             } else {
                 buffered.move_to(position, topic_id, &mut state.last_id);
-                // The `TransactSession` may have to commit this start offset before it returns records.
+                // The `TransactSession` may have to commit this start offset before it returns
+                // records.
                 if state.options.handling == Handling::Transaction {
                     state.wakers.extend(state.reader.waker.take());
                 }
@@ -106,24 +131,25 @@ impl FetchBuffer {
         });
     }
 
-    /// Returns how many bytes the next fetch from a broker may have. None if too many are unread: the driver is then woken when
-    /// half of them are left. Waking it earlier would cause many small fetches. The consumer fetches from `brokers` brokers.
+    /// Returns how many bytes the next fetch from a broker may have. None if too many are unread:
+    /// the driver is then woken when half of them are left. Waking it earlier would cause many
+    /// small fetches. The consumer fetches from `brokers` brokers.
     pub(in crate::consumer) fn room(&self, node: NodeId, brokers: usize) -> Option<usize> {
         self.with(|state| {
-            let limit = self
-                .config
-                .broker_limit()
-                .min(state.options.unread_limit.map_or(usize::MAX, |total| total.div_ceil(brokers)));
+            let limit = self.config.broker_limit().min(
+                state.options.unread_limit.map_or(usize::MAX, |total| total.div_ceil(brokers)),
+            );
             let read_ahead = limit.div_ceil(READ_AHEAD_SHARE);
             let share = state.nodes.entry(node).or_default();
-            // A slow reader must not stop the others, so the limit applies to each partition: see `is_behind`.
+            // A slow reader must not stop the others, so the limit applies to each partition: see
+            // `is_behind`.
             share.crowded_above = (!state.own_readers.is_empty()).then_some(limit - read_ahead);
             if share.crowded_above.is_some() {
                 return Some(read_ahead);
             }
             if share.bytes >= read_ahead && share.wake_at_bytes.replace(read_ahead / 2).is_none() {
-                // If the reader is waiting although the buffer is full, the records belong to paused partitions. Wake it so that it evicts
-                // them.
+                // If the reader is waiting although the buffer is full, the records belong to
+                // paused partitions. Wake it so that it evicts them.
                 state.wakers.extend(state.reader.waker.take());
             }
             share.wake_at_bytes.is_none().then(|| limit - share.bytes)
@@ -135,25 +161,29 @@ impl FetchBuffer {
         self.with(|state| state.is_awaited(partition))
     }
 
-    /// Returns the size to which the fetch of a partition may grow. Each reader holds one fetch that the broker's limit does not count.
+    /// Returns the size to which the fetch of a partition may grow. Each reader holds one fetch
+    /// that the broker's limit does not count.
     pub(in crate::consumer) fn reader_share(&self) -> usize {
-        let readers =
-            self.with(|state| if state.own_readers.is_empty() { 1 } else { state.partitions.len() });
+        let readers = self
+            .with(|state| if state.own_readers.is_empty() { 1 } else { state.partitions.len() });
         self.config.broker_limit() / readers.max(1)
     }
 
-    /// Whether the next fetch must leave a partition out until its reader has read more. Only while there are several readers.
+    /// Whether the next fetch must leave a partition out until its reader has read more. Only while
+    /// there are several readers.
     ///
-    /// That is the case if the partition's own reader has max.partition.fetch.bytes unread, or if another response could exceed the
-    /// broker's limit. But a reader that waits always gets records, because the others may never read theirs. So the memory exceeds the
-    /// limit by at most one fetch for each reader, and no fetched record is dropped to make room for another reader.
+    /// That is the case if the partition's own reader has max.partition.fetch.bytes unread, or if
+    /// another response could exceed the broker's limit. But a reader that waits always gets
+    /// records, because the others may never read theirs. So the memory exceeds the limit by at
+    /// most one fetch for each reader, and no fetched record is dropped to make room for another
+    /// reader.
     pub(in crate::consumer) fn is_behind(&self, partition: &TopicPartition, node: NodeId) -> bool {
         self.with(|state| {
             if state.own_readers.is_empty() {
                 return false;
             }
-            let must_yield =
-                state.nodes.get(&node).is_some_and(NodeShare::is_crowded) && !state.is_awaited(partition);
+            let must_yield = state.nodes.get(&node).is_some_and(NodeShare::is_crowded)
+                && !state.is_awaited(partition);
             let Some(buffered) = state.partitions.get_mut(partition) else { return false };
             let is_full = state.own_readers.contains(partition)
                 && buffered.unread.bytes >= self.config.partition_limit();
@@ -164,8 +194,8 @@ impl FetchBuffer {
 }
 
 impl BufferState {
-    /// Marks partitions as changed if other partitions' records may have put them [behind](FetchBuffer::is_behind), so that the driver
-    /// checks them again.
+    /// Marks partitions as changed if other partitions' records may have put them
+    /// [behind](FetchBuffer::is_behind), so that the driver checks them again.
     pub(super) fn review_crowded_shares(&mut self) {
         if !self.nodes.values().any(|share| share.needs_review) {
             return;

@@ -1,11 +1,11 @@
 //! [`FetchBuffer`]: the application's partitions, with their unread records and their positions.
 //!
-//! The application changes its partitions here, so a seek or a pause takes effect at once. The driver follows with
-//! [`FetchBuffer::take_changes`].
+//! The application changes its partitions here, so a seek or a pause takes effect at once. The
+//! driver follows with [`FetchBuffer::take_changes`].
 //!
-//! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes them (`reading`), and each such step is
-//! an event for its `PartitionOffsets`. The offsets are protected by the buffer's lock (`positions`), but the buffer decides nothing about
-//! commits.
+//! Start with `BufferedPartition`. The driver adds records to it (`filling`), the application takes
+//! them (`reading`), and each such step is an event for its `PartitionOffsets`. The offsets are
+//! protected by the buffer's lock (`positions`), but the buffer decides nothing about commits.
 
 mod assignment;
 mod buffered_partition;
@@ -33,15 +33,15 @@ pub use positions::PartitionStatus;
 pub enum FetchOutcome {
     /// The next records of a partition.
     Batches(FetchedBatches),
-    /// The partition has no more records for now. The offset follows its last record or marker. Only after
-    /// [`ConsumerHandle::report_ends`](super::ConsumerHandle::report_ends).
+    /// The partition has no more records for now. The offset follows its last record or marker.
+    /// Only after [`ConsumerHandle::report_ends`](super::ConsumerHandle::report_ends).
     EndReached(TopicPartition, i64),
     /// The partition cannot be read. The consumer still reads the other ones.
     Failed(TopicPartition, Error),
 }
 
-/// The buffer between the driver and the application. It is locked for each poll and for each partition in a fetch response, not
-/// for each record.
+/// The buffer between the driver and the application. It is locked for each poll and for each
+/// partition in a fetch response, not for each record.
 #[derive(Debug)]
 pub(super) struct FetchBuffer {
     config: Arc<ConsumerConfig>,
@@ -56,8 +56,8 @@ struct BufferState {
     nodes: BTreeMap<NodeId, NodeShare>,
     compactor: ResponseCompactor,
     last_id: FetchId,
-    /// The positions of the partitions that were most recently lost while they had uncommitted records. A transaction that contains the
-    /// results of those records must not commit.
+    /// The positions of the partitions that were most recently lost while they had uncommitted
+    /// records. A transaction that contains the results of those records must not commit.
     lost: BTreeMap<TopicPartition, i64>,
     /// The version of the newest subscription that was applied to a partition.
     subscription_version: u64,
@@ -103,7 +103,8 @@ struct SharedReader {
 #[derive(Debug, Default)]
 struct OwnReaders {
     has_all: bool,
-    /// The partitions that have their own queue, each with the waker to call when that queue stops being empty. Queues outlive assignments.
+    /// The partitions that have their own queue, each with the waker to call when that queue stops
+    /// being empty. Queues outlive assignments.
     queues: BTreeMap<TopicPartition, Waker>,
 }
 
@@ -123,11 +124,11 @@ struct NodeShare {
     bytes: usize,
     /// The driver waits until at most this many bytes are left.
     wake_at_bytes: Option<usize>,
-    /// Above this many unread bytes, the driver fetches only for readers that are waiting. This applies while partitions have their own
-    /// readers.
+    /// Above this many unread bytes, the driver fetches only for readers that are waiting. This
+    /// applies while partitions have their own readers.
     crowded_above: Option<usize>,
-    /// Whether records arrived while the unread bytes exceeded `crowded_above`. The next fetch must then skip the readers that are not
-    /// waiting.
+    /// Whether records arrived while the unread bytes exceeded `crowded_above`. The next fetch must
+    /// then skip the readers that are not waiting.
     needs_review: bool,
 }
 
@@ -152,7 +153,8 @@ impl FetchBuffer {
         result
     }
 
-    /// Starts the assignment ids at a random value, so that a record from another consumer is not mistaken for one of ours.
+    /// Starts the assignment ids at a random value, so that a record from another consumer is not
+    /// mistaken for one of ours.
     pub(super) fn randomize_ids(&self, seed: u64) {
         self.with(|state| state.last_id = FetchId::from_seed(seed));
     }
@@ -170,12 +172,14 @@ impl FetchBuffer {
         self.with(|state| {
             state.is_closed = true;
             state.partitions.values_mut().for_each(BufferedPartition::end_lease);
-            let readers = state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
+            let readers =
+                state.partitions.values_mut().filter_map(|buffered| buffered.reader.waker.take());
             state.wakers.extend(readers.chain(state.reader.waker.take()));
         });
     }
 
-    /// Panics if the counted memory differs from the queued records, or if the shared reader would not find a partition's records.
+    /// Panics if the counted memory differs from the queued records, or if the shared reader would
+    /// not find a partition's records.
     pub(super) fn check_invariants(&self) {
         let state = self.state.lock();
         if state.partitions.len() > CHECKED_PARTITIONS_MAX {
@@ -192,24 +196,37 @@ impl FetchBuffer {
             }
             assert_eq!(buffered.unread.bytes, bytes, "the unread bytes of {partition}");
             let is_held = buffered.is_held(state.options.handling, &self.config);
-            let has_records = buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
-            let needs_turn =
-                buffered.reader.is_listed || (has_records && !state.own_readers.contains(partition));
-            assert!(!needs_turn || ready.contains(partition), "{partition} is missing in the reader's list");
+            let has_records =
+                buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
+            let needs_turn = buffered.reader.is_listed
+                || (has_records && !state.own_readers.contains(partition));
+            assert!(
+                !needs_turn || ready.contains(partition),
+                "{partition} is missing in the reader's list"
+            );
         }
         for (node, share) in &state.nodes {
-            assert_eq!(share.bytes, memory.get(node).copied().unwrap_or(0), "the memory of broker {node}");
+            assert_eq!(
+                share.bytes,
+                memory.get(node).copied().unwrap_or(0),
+                "the memory of broker {node}"
+            );
         }
     }
 }
 
 impl BufferState {
     /// Returns a partition, unless it was assigned again or has had a seek since `id`.
-    fn current(&mut self, id: FetchId, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
+    fn current(
+        &mut self,
+        id: FetchId,
+        partition: &TopicPartition,
+    ) -> Option<&mut BufferedPartition> {
         self.partitions.get_mut(partition).filter(|buffered| buffered.id == id)
     }
 
-    /// Wakes the reader of a partition that may have unread records. `was_empty` says whether a poll would have found nothing before.
+    /// Wakes the reader of a partition that may have unread records. `was_empty` says whether a
+    /// poll would have found nothing before.
     fn wake_reader(&mut self, partition: &TopicPartition, was_empty: bool) {
         let Some(buffered) = self.partitions.get_mut(partition) else { return };
         let watcher = if self.own_readers.contains(partition) {
@@ -223,12 +240,14 @@ impl BufferState {
             self.reader.watcher.as_ref()
         };
         self.wakers.extend(
-            watcher.filter(|_| was_empty && buffered.is_readable() && buffered.has_unread()).cloned(),
+            watcher
+                .filter(|_| was_empty && buffered.is_readable() && buffered.has_unread())
+                .cloned(),
         );
     }
 
-    /// Whether the reader of a partition is waiting for records. An empty partition queue always counts as waiting, because its owner may
-    /// be waiting for the waker instead of polling.
+    /// Whether the reader of a partition is waiting for records. An empty partition queue always
+    /// counts as waiting, because its owner may be waiting for the waker instead of polling.
     fn is_awaited(&self, partition: &TopicPartition) -> bool {
         let Some(buffered) = self.partitions.get(partition) else { return false };
         if self.own_readers.queues.contains_key(partition) {
@@ -246,18 +265,22 @@ impl BufferState {
         let share = self.nodes.entry(*node).or_default();
         share.bytes = share.bytes.saturating_sub(fetched.memory());
         let bytes = share.bytes;
-        self.wakes_driver |= share.wake_at_bytes.take_if(|wake_at_bytes| bytes <= *wake_at_bytes).is_some();
+        self.wakes_driver |=
+            share.wake_at_bytes.take_if(|wake_at_bytes| bytes <= *wake_at_bytes).is_some();
     }
 
     /// Drops the queued records of a partition, and marks it as changed.
     fn drop_queue(&mut self, partition: &TopicPartition) {
-        while let Some(received) = self.partitions.get_mut(partition).and_then(|known| known.unread.pop()) {
+        while let Some(received) =
+            self.partitions.get_mut(partition).and_then(|known| known.unread.pop())
+        {
             self.release(&received);
         }
         self.changed.insert(partition.clone());
     }
 
-    /// Drops all unread records of a partition, and gives it a new id, so that the responses in flight are dropped too.
+    /// Drops all unread records of a partition, and gives it a new id, so that the responses in
+    /// flight are dropped too.
     fn clear(&mut self, partition: &TopicPartition) -> Option<&mut BufferedPartition> {
         self.drop_queue(partition);
         let buffered = self.partitions.get_mut(partition)?;

@@ -1,4 +1,5 @@
-//! Access to the [`PartitionOffsets`], which are under the buffer's lock because they must change together with the unread records.
+//! Access to the [`PartitionOffsets`], which are under the buffer's lock because they must change
+//! together with the unread records.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::consumer::{FetchId, FetchPosition, Handling, PartitionOffsets};
 /// A snapshot of a partition. Offsets that are not known are None.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PartitionStatus {
-    /// The position, if a poll has moved it since the last seek. A partition that was lost with uncommitted records still has it.
+    /// The position, if a poll has moved it since the last seek. A partition that was lost with
+    /// uncommitted records still has it.
     pub delivered: Option<i64>,
     /// The offset after the handled records.
     pub handled: Option<i64>,
@@ -29,7 +31,8 @@ pub struct PartitionStatus {
 }
 
 impl FetchBuffer {
-    /// Reads the offsets of a partition, or passes an event to them. None if the partition is not assigned.
+    /// Reads the offsets of a partition, or passes an event to them. None if the partition is not
+    /// assigned.
     pub(in crate::consumer) fn with_offsets<T>(
         &self,
         partition: &TopicPartition,
@@ -40,7 +43,9 @@ impl FetchBuffer {
 
     /// Passes an event to the offsets of all partitions.
     pub(in crate::consumer) fn with_all_offsets(&self, event: impl FnMut(&mut PartitionOffsets)) {
-        self.with(|state| state.partitions.values_mut().map(BufferedPartition::offsets).for_each(event));
+        self.with(|state| {
+            state.partitions.values_mut().map(BufferedPartition::offsets).for_each(event)
+        });
     }
 
     /// Visits all partitions under one lock, and returns the results.
@@ -49,7 +54,11 @@ impl FetchBuffer {
         mut visit: impl FnMut(&TopicPartition, &mut BufferedPartition) -> Option<T>,
     ) -> Vec<T> {
         self.with(|state| {
-            state.partitions.iter_mut().filter_map(|(name, buffered)| visit(name, buffered)).collect()
+            state
+                .partitions
+                .iter_mut()
+                .filter_map(|(name, buffered)| visit(name, buffered))
+                .collect()
         })
     }
 
@@ -73,13 +82,21 @@ impl FetchBuffer {
         self.with_all_offsets(|offsets| offsets.converted(handling));
     }
 
-    /// Returns the position of the next record that the application gets from a partition, if known.
-    pub(in crate::consumer) fn position(&self, partition: &TopicPartition) -> Option<FetchPosition> {
+    /// Returns the position of the next record that the application gets from a partition, if
+    /// known.
+    pub(in crate::consumer) fn position(
+        &self,
+        partition: &TopicPartition,
+    ) -> Option<FetchPosition> {
         self.with_offsets(partition, |offsets| offsets.position())?
     }
 
     /// Whether a partition is being fetched, and its next poll begins at this offset.
-    pub(in crate::consumer) fn is_read_next(&self, partition: &TopicPartition, offset: i64) -> bool {
+    pub(in crate::consumer) fn is_read_next(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> bool {
         self.with(|state| {
             let Some(buffered) = state.partitions.get_mut(partition) else { return false };
             buffered.is_fetched()
@@ -87,25 +104,36 @@ impl FetchBuffer {
         })
     }
 
-    /// Returns the leader epoch of the record before `offset`, if that is the position or in the fetch that is being read.
-    pub(in crate::consumer) fn epoch_before(&self, partition: &TopicPartition, offset: i64) -> Option<i32> {
+    /// Returns the leader epoch of the record before `offset`, if that is the position or in the
+    /// fetch that is being read.
+    pub(in crate::consumer) fn epoch_before(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+    ) -> Option<i32> {
         self.with(|state| {
             let buffered = state.partitions.get_mut(partition)?;
-            let position = buffered.offsets().position().filter(|position| position.offset == offset);
+            let position =
+                buffered.offsets().position().filter(|position| position.offset == offset);
             let current = buffered.unread.current.as_ref();
-            let in_current = current.filter(|fetched| fetched.from < offset && offset <= fetched.next_offset);
+            let in_current =
+                current.filter(|fetched| fetched.from < offset && offset <= fetched.next_offset);
             position.or(in_current.map(|fetched| fetched.position_at(offset)))?.offset_epoch
         })
     }
 
-    /// Returns the distance from the application's position to the high watermark of a partition, if known.
+    /// Returns the distance from the application's position to the high watermark of a partition,
+    /// if known.
     pub(in crate::consumer) fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         let [_, position, end] = self.position_in_log(partition)?;
         Some(end.saturating_sub(position).max(0))
     }
 
     /// Returns the log start offset, the application's position and the high watermark, if known.
-    pub(in crate::consumer) fn position_in_log(&self, partition: &TopicPartition) -> Option<[i64; 3]> {
+    pub(in crate::consumer) fn position_in_log(
+        &self,
+        partition: &TopicPartition,
+    ) -> Option<[i64; 3]> {
         self.with(|state| state.partitions.get_mut(partition)?.position_in_log())
     }
 
@@ -118,7 +146,8 @@ impl FetchBuffer {
                 };
             };
             let queued = buffered.unread.queue.iter().filter_map(BufferedItem::batches);
-            let unread = queued.map(|fetched| (fetched, fetched.from)).chain(buffered.remaining_batches());
+            let unread =
+                queued.map(|fetched| (fetched, fetched.from)).chain(buffered.remaining_batches());
             PartitionStatus {
                 unread_offsets: unread
                     .clone()
@@ -133,7 +162,8 @@ impl FetchBuffer {
         })
     }
 
-    /// Notes that a reader has finished with its last poll. `of` is the partition, if a partition reader polls.
+    /// Notes that a reader has finished with its last poll. `of` is the partition, if a partition
+    /// reader polls.
     pub(in crate::consumer) fn mark_handled(&self, of: Option<&TopicPartition>) {
         self.with(|state| {
             let last_polled = state.reader.last_polled.take();
@@ -145,7 +175,8 @@ impl FetchBuffer {
         });
     }
 
-    /// Stops the partition of the last poll before its unhandled records, so that no commit covers them.
+    /// Stops the partition of the last poll before its unhandled records, so that no commit covers
+    /// them.
     pub(in crate::consumer) fn take_back_last_poll(&self) {
         self.with(|state| {
             if let Some(partition) = state.reader.last_polled.take()
@@ -158,8 +189,14 @@ impl FetchBuffer {
         });
     }
 
-    /// Attaches the topic id to a start position that was chosen before the metadata was known. `id` is that of the assignment or seek.
-    pub(in crate::consumer) fn note_topic_id(&self, id: FetchId, partition: &TopicPartition, topic_id: Uuid) {
+    /// Attaches the topic id to a start position that was chosen before the metadata was known.
+    /// `id` is that of the assignment or seek.
+    pub(in crate::consumer) fn note_topic_id(
+        &self,
+        id: FetchId,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+    ) {
         self.with_offsets(partition, |offsets| {
             let is_at_start = !offsets.has_sought_since(id) && offsets.delivered().is_none();
             if is_at_start || offsets.is_of_topic(topic_id) {
@@ -168,8 +205,8 @@ impl FetchBuffer {
         });
     }
 
-    /// Notes that a transaction has committed a position, and continues with the seek or the records that have waited for that.
-    /// Returns whether there was a seek.
+    /// Notes that a transaction has committed a position, and continues with the seek or the
+    /// records that have waited for that. Returns whether there was a seek.
     pub(in crate::consumer) fn confirm_transaction(
         &self,
         partition: &TopicPartition,
@@ -211,9 +248,16 @@ impl FetchBuffer {
     }
 
     /// Whether the last poll of the shared reader has returned records of one of these partitions.
-    pub(in crate::consumer) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+    pub(in crate::consumer) fn is_being_handled(
+        &self,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> bool {
         self.with(|state| {
-            state.reader.last_polled.as_ref().is_some_and(|partition| partitions.contains(partition))
+            state
+                .reader
+                .last_polled
+                .as_ref()
+                .is_some_and(|partition| partitions.contains(partition))
         })
     }
 

@@ -12,7 +12,8 @@ use crate::error::Error;
 use crate::invariant::bug;
 use crate::signal::Signal;
 
-/// A search for records to evict visits every partition. On average, a busy reader visits at most this many for each turn.
+/// A search for records to evict visits every partition. On average, a busy reader visits at most
+/// this many for each turn.
 const EVICTION_CHECKS_PER_TURN: usize = 16;
 
 /// What a reader finds in the buffer.
@@ -39,8 +40,9 @@ impl StopPartition for FetchBuffer {
 }
 
 impl FetchBuffer {
-    /// Returns the next records, at most max.poll.records, or an error of a partition. `of` selects one partition, for a reader of only
-    /// that partition. Returns None if no partition is being read, or the client has ended. Wakes the driver if it waits for room.
+    /// Returns the next records, at most max.poll.records, or an error of a partition. `of` selects
+    /// one partition, for a reader of only that partition. Returns None if no partition is being
+    /// read, or the client has ended. Wakes the driver if it waits for room.
     pub(in crate::consumer) fn poll_take(
         &self,
         of: Option<&TopicPartition>,
@@ -103,7 +105,8 @@ impl FetchBuffer {
         self.with(|state| state.reader.watcher = Some(waker));
     }
 
-    /// Sets whether the application reads through a stream. If so, the stream moves the position, not the poll.
+    /// Sets whether the application reads through a stream. If so, the stream moves the position,
+    /// not the poll.
     pub(in crate::consumer) fn set_streaming(&self, is_streaming: bool) {
         self.with(|state| state.options.is_streaming = is_streaming);
     }
@@ -132,14 +135,18 @@ impl BufferState {
                 continue;
             };
             let is_held = buffered.is_held(self.options.handling, config);
-            buffered.reader.is_listed =
-                is_shared && buffered.is_readable() && !is_held && !buffered.unread.queue.is_empty();
+            buffered.reader.is_listed = is_shared
+                && buffered.is_readable()
+                && !is_held
+                && !buffered.unread.queue.is_empty();
             if buffered.reader.is_listed {
                 self.reader.ready.push_back(partition);
             }
-            // The reader may never run out of records from other brokers, so the eviction cannot wait until it is idle.
+            // The reader may never run out of records from other brokers, so the eviction cannot
+            // wait until it is idle.
             self.reader.turns_since_eviction += 1;
-            if self.reader.turns_since_eviction * EVICTION_CHECKS_PER_TURN >= self.partitions.len() {
+            if self.reader.turns_since_eviction * EVICTION_CHECKS_PER_TURN >= self.partitions.len()
+            {
                 self.evict_paused();
             }
         }
@@ -148,12 +155,18 @@ impl BufferState {
         if !self.own_readers.is_empty() {
             self.fetch_for_shared_reader();
         }
-        let has_ended =
-            |known: &BufferedPartition| known.health == PartitionHealth::Failed && !known.has_unread();
+        let has_ended = |known: &BufferedPartition| {
+            known.health == PartitionHealth::Failed && !known.has_unread()
+        };
         if self.partitions.values().all(has_ended) { NextRead::Ended } else { NextRead::Pending }
     }
 
-    fn next_of(&mut self, partition: &TopicPartition, config: &ConsumerConfig, cx: &Context<'_>) -> NextRead {
+    fn next_of(
+        &mut self,
+        partition: &TopicPartition,
+        config: &ConsumerConfig,
+        cx: &Context<'_>,
+    ) -> NextRead {
         let next = self.take_next(partition, config);
         let buffered = self.partitions.get_mut(partition);
         let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
@@ -171,8 +184,13 @@ impl BufferState {
         })
     }
 
-    /// Takes the next records of a partition. None if it has none, or if it is the turn of another partition.
-    fn take_next(&mut self, partition: &TopicPartition, config: &ConsumerConfig) -> Option<NextRead> {
+    /// Takes the next records of a partition. None if it has none, or if it is the turn of another
+    /// partition.
+    fn take_next(
+        &mut self,
+        partition: &TopicPartition,
+        config: &ConsumerConfig,
+    ) -> Option<NextRead> {
         let buffered = self.partitions.get_mut(partition)?;
         if !buffered.is_readable() {
             self.requeue_current(partition);
@@ -202,16 +220,21 @@ impl BufferState {
             BufferedItem::EndReached(offset) => {
                 NextRead::Outcome(FetchOutcome::EndReached(partition.clone(), offset))
             }
-            BufferedItem::Failed(error) => NextRead::Outcome(FetchOutcome::Failed(partition.clone(), error)),
+            BufferedItem::Failed(error) => {
+                NextRead::Outcome(FetchOutcome::Failed(partition.clone(), error))
+            }
         })
     }
 
-    /// Queues the rest of a paused partition's current batches again, where they count against the limits and can be evicted. Drops
-    /// a decompressed batch (behaviour consumer_95).
+    /// Queues the rest of a paused partition's current batches again, where they count against the
+    /// limits and can be evicted. Drops a decompressed batch (behaviour consumer_95).
     fn requeue_current(&mut self, partition: &TopicPartition) {
         let buffered = self.partitions.get_mut(partition);
-        let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else { return };
-        let rest = buffered.remaining_batches().map(|(current, offset)| current.remaining_from(offset));
+        let Some(buffered) = buffered.filter(|known| known.ownership == Ownership::Owned) else {
+            return;
+        };
+        let rest =
+            buffered.remaining_batches().map(|(current, offset)| current.remaining_from(offset));
         let unread = &mut buffered.unread;
         unread.current = None;
         if let Some(rest) = rest {
@@ -221,14 +244,16 @@ impl BufferState {
         }
     }
 
-    /// Stores verified batches. If the next one is damaged, the application gets these, and then the error.
+    /// Stores verified batches. If the next one is damaged, the application gets these, and then
+    /// the error.
     fn set_current(&mut self, id: FetchId, fetched: FetchedBatches, damage: Option<Error>) {
         let partition = fetched.partition.clone();
         if damage.is_some() && self.current(id, &partition).is_some() {
             self.drop_queue(&partition);
             self.wakes_driver = true;
         }
-        let Some(buffered) = self.partitions.get_mut(&partition).filter(|known| known.id == id) else {
+        let Some(buffered) = self.partitions.get_mut(&partition).filter(|known| known.id == id)
+        else {
             return;
         };
         buffered.move_to(fetched.start(), fetched.topic_id, &mut self.last_id);
@@ -250,7 +275,8 @@ impl BufferState {
         buffered.offsets().stopped(position);
     }
 
-    /// Lets the driver resume fetching those partitions of the shared reader that it skipped in favour of other readers.
+    /// Lets the driver resume fetching those partitions of the shared reader that it skipped in
+    /// favour of other readers.
     fn fetch_for_shared_reader(&mut self) {
         for (partition, buffered) in &mut self.partitions {
             if buffered.reader.is_behind && !self.own_readers.contains(partition) {
@@ -261,9 +287,11 @@ impl BufferState {
         }
     }
 
-    /// Drops the queued records of paused partitions if they keep the driver from fetching others. The log still has them.
+    /// Drops the queued records of paused partitions if they keep the driver from fetching others.
+    /// The log still has them.
     ///
-    /// They stay as long as their broker also has queued records of a partition that the reader is going to take.
+    /// They stay as long as their broker also has queued records of a partition that the reader is
+    /// going to take.
     fn evict_paused(&mut self) {
         self.reader.turns_since_eviction = 0;
         let is_full = |share: &NodeShare| share.wake_at_bytes.is_some() || share.is_crowded();

@@ -10,7 +10,9 @@ use milena_protocol::messages::fetch_response::PartitionData;
 use super::*;
 use crate::consumer::fetched_batches::SharedResponse;
 use crate::consumer::fetched_batches::tests::batch_at;
-use crate::consumer::{BatchOrigin, FetchPosition, PartitionOffsets, RecordOrigin, StartAt, errors};
+use crate::consumer::{
+    BatchOrigin, FetchPosition, PartitionOffsets, RecordOrigin, StartAt, errors,
+};
 use crate::error::ErrorKind;
 use crate::signal::Signal;
 
@@ -27,7 +29,8 @@ fn fetched(id: i32, offset: i64) -> FetchedBatches {
     read(id, offset, batch_at(offset))
 }
 
-/// A buffer with partitions 0 and 1, and their ids. A broker's share is 16 batches, that of a partition 10.
+/// A buffer with partitions 0 and 1, and their ids. A broker's share is 16 batches, that of a
+/// partition 10.
 fn buffer() -> (FetchBuffer, [FetchId; 2]) {
     buffer_with(1)
 }
@@ -79,7 +82,10 @@ fn consumer_23_one_poll_returns_several_small_responses() {
         buffer.push(id, 1, fetched(0, offset));
     }
     assert_eq!([take(&buffer), take(&buffer)], [0, 3].map(|from| Poll::Ready(Some((0, from)))));
-    assert_eq!((take(&buffer), position(&buffer), buffer.room(1, 1)), (Poll::Pending, Some(5), room));
+    assert_eq!(
+        (take(&buffer), position(&buffer), buffer.room(1, 1)),
+        (Poll::Pending, Some(5), room)
+    );
 }
 
 #[test]
@@ -162,24 +168,36 @@ fn consumer_05_kept_partition_stays_stopped() {
     buffer.fail(id, &partition(0), errors::topic_deleted(&partition(0)));
     buffer.assign([0, 1, 2].map(|id| (partition(id), StartAt::Offset(0))).into());
     assert_eq!(position(&buffer), Some(1));
-    assert!(matches!(poll(&buffer, &Signal::default()), Poll::Ready(Some(FetchOutcome::Failed(..)))));
+    assert!(matches!(
+        poll(&buffer, &Signal::default()),
+        Poll::Ready(Some(FetchOutcome::Failed(..)))
+    ));
 }
 
 /// Each response has 100 batches of each partition. The application is always in the middle of one.
 #[test]
 fn consumer_94_responses_are_not_copied_at_full_speed() {
-    let buffer = FetchBuffer::new(&Arc::new(ConsumerConfig { max_poll_records: 100, ..Default::default() }));
+    let buffer =
+        FetchBuffer::new(&Arc::new(ConsumerConfig { max_poll_records: 100, ..Default::default() }));
     buffer.assign((0..4).map(|id| (partition(id), StartAt::Offset(0))).collect());
     let (changes, mut addresses) = (buffer.take_changes(), VecDeque::new());
     for (number, from) in (1..20).zip((0..).step_by(100)) {
         for (name, wanted) in &changes {
-            let mut fetched = read(name.partition, from, (from..from + 100).flat_map(batch_at).collect());
+            let mut fetched =
+                read(name.partition, from, (from..from + 100).flat_map(batch_at).collect());
             addresses.push_back(fetched.batches[0].bytes().as_ptr());
-            fetched.set_response(SharedResponse::new(number, 1, 4 * fetched.size, &FetchResponse::default()));
+            fetched.set_response(SharedResponse::new(
+                number,
+                1,
+                4 * fetched.size,
+                &FetchResponse::default(),
+            ));
             buffer.push(wanted.expect("assigned").id, 1, fetched);
         }
         while addresses.len() > 5 {
-            let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
+            let Poll::Ready(Some(FetchOutcome::Batches(polled))) =
+                poll(&buffer, &Signal::default())
+            else {
                 panic!("no records")
             };
             assert_eq!(Some(polled.batches[0].bytes().as_ptr()), addresses.pop_front());
@@ -206,11 +224,14 @@ fn error_is_returned_after_the_records_before_it() {
     assert!(!buffer.push(id, 1, fetched(0, 1)));
     assert_eq!(take(&buffer), Poll::Ready(Some((0, 0))));
     let failed = poll(&buffer, &Signal::default());
-    assert!(matches!(failed, Poll::Ready(Some(FetchOutcome::Failed(failed, _))) if failed == partition(0)));
+    assert!(
+        matches!(failed, Poll::Ready(Some(FetchOutcome::Failed(failed, _))) if failed == partition(0))
+    );
     assert_eq!(take(&buffer), Poll::Pending, "the other one is read");
 }
 
-/// Returns a buffer whose partition 0 has records up to offset 4, and the result of a poll of the first three.
+/// Returns a buffer whose partition 0 has records up to offset 4, and the result of a poll of the
+/// first three.
 fn polled_buffer() -> (Arc<FetchBuffer>, BatchOrigin) {
     let (buffer, [id, _]) = buffer_with(3);
     let buffer = Arc::new(buffer);
@@ -218,7 +239,8 @@ fn polled_buffer() -> (Arc<FetchBuffer>, BatchOrigin) {
     let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
         panic!("no records")
     };
-    let origin = BatchOrigin { buffer: Some(Arc::<FetchBuffer>::downgrade(&buffer)), ..polled.origin };
+    let origin =
+        BatchOrigin { buffer: Some(Arc::<FetchBuffer>::downgrade(&buffer)), ..polled.origin };
     (buffer, origin)
 }
 
@@ -324,7 +346,8 @@ fn consumer_82_record_from_before_a_truncation_is_not_stored() {
     assert_eq!(committable(&buffer), 0);
 }
 
-/// Offset 0 is stored, and offset 1 is in work. The seeks go to a deleted offset, and auto.offset.reset moves the position to the end.
+/// Offset 0 is stored, and offset 1 is in work. The seeks go to a deleted offset, and
+/// auto.offset.reset moves the position to the end.
 #[test]
 fn consumer_82_reset_after_a_seek_passes_no_unstored_record() {
     for seeks in 1..=2 {
@@ -332,7 +355,9 @@ fn consumer_82_reset_after_a_seek_passes_no_unstored_record() {
         buffer.convert(Handling::Store);
         let origins = [0, 1].map(|offset| {
             buffer.push(id, 1, fetched(0, offset));
-            let Poll::Ready(Some(FetchOutcome::Batches(polled))) = poll(&buffer, &Signal::default()) else {
+            let Poll::Ready(Some(FetchOutcome::Batches(polled))) =
+                poll(&buffer, &Signal::default())
+            else {
                 panic!()
             };
             polled.record_origin()

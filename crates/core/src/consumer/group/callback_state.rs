@@ -1,15 +1,19 @@
 //! [`CallbackState`]: no commit overtakes a rebalance callback that is running, or whose failure the application has not seen yet.
 //!
-//! A callback can outlive the poll that has started it, so the application may commit at the same time. Suppose that a loop has collected
-//! the records 10 to 19 for a database, and that `revoked` takes them and begins to write. The loop's timer now finds an empty batch, and
-//! commits 20. If the write then fails, no member ever gets those records again. The same happens if the write has already failed, because
-//! the loop learns of that only from its next poll. So while a callback runs, only its own commits are sent, and after it has failed, none
-//! is sent until the application has received the error.
+//! A callback can outlive the poll that has started it, so the application may commit at the same
+//! time. Suppose that a loop has collected the records 10 to 19 for a database, and that `revoked`
+//! takes them and begins to write. The loop's timer now finds an empty batch, and commits 20. If
+//! the write then fails, no member ever gets those records again. The same happens if the write has
+//! already failed, because the loop learns of that only from its next poll. So while a callback
+//! runs, only its own commits are sent, and after it has failed, none is sent until the application
+//! has received the error.
 //!
-//! A refused commit fails at once. It must not wait for the callback, because its caller may hold a lock that the callback needs.
+//! A refused commit fails at once. It must not wait for the callback, because its caller may hold a
+//! lock that the callback needs.
 //!
-//! A consumer without a listener never begins a callback. Neither does the rdkafka package, because librdkafka lets every thread commit
-//! during a rebalance callback. Java needs no such rule: its callbacks block the only thread that may commit.
+//! A consumer without a listener never begins a callback. Neither does the rdkafka package, because
+//! librdkafka lets every thread commit during a rebalance callback. Java needs no such rule: its
+//! callbacks block the only thread that may commit.
 
 use crate::consumer::errors;
 use crate::error::{Error, Result};
@@ -27,11 +31,13 @@ enum CallbackPhase {
     Running {
         began_at: Instant,
     },
-    /// The last callback was dropped or has panicked, so the result of its work is unknown. The next poll calls it again.
+    /// The last callback was dropped or has panicked, so the result of its work is unknown. The
+    /// next poll calls it again.
     Interrupted,
 }
 
-/// The progress of a member's rebalance callbacks, which run one at a time. It decides whether a commit may be sent.
+/// The progress of a member's rebalance callbacks, which run one at a time. It decides whether a
+/// commit may be sent.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CallbackState {
     phase: CallbackPhase,
@@ -69,8 +75,9 @@ impl CallbackState {
 
     /// Returns the error for the application, after which commits are sent again.
     ///
-    /// A closed consumer keeps refusing them. The application can no longer repair the failed work, so the last auto-commit must not depend
-    /// on whether the driver or the application looks at this error first.
+    /// A closed consumer keeps refusing them. The application can no longer repair the failed work,
+    /// so the last auto-commit must not depend on whether the driver or the application looks at
+    /// this error first.
     pub(super) fn take_error(&mut self) -> Option<Error> {
         if self.is_closed { self.unseen_error.clone() } else { self.unseen_error.take() }
     }
@@ -83,10 +90,12 @@ impl CallbackState {
         }
     }
 
-    /// Checks whether a commit may take its offsets now. `caller` is the callback that commits, if it is one.
+    /// Checks whether a commit may take its offsets now. `caller` is the callback that commits, if
+    /// it is one.
     pub(super) fn check_commit(&self, caller: Option<CallbackId>) -> Result<()> {
-        // This also stops later callbacks. When `close` revokes the remaining partitions after a failed write, that `revoked` finds an
-        // empty batch too, and would commit the records that the failed one has dropped.
+        // This also stops later callbacks. When `close` revokes the remaining partitions after a
+        // failed write, that `revoked` finds an empty batch too, and would commit the records that
+        // the failed one has dropped.
         if let Some(error) = &self.unseen_error {
             return Err(error.clone());
         }
@@ -120,14 +129,17 @@ mod tests {
         history.iter().copied().rfind(|step| !matches!(step, TakeError | Close))
     }
 
-    /// Returns the index of the first failure since the application has last taken an error from the open consumer.
+    /// Returns the index of the first failure since the application has last taken an error from
+    /// the open consumer.
     fn unseen_failure(history: &[Step]) -> Option<usize> {
         let while_open = history.iter().take_while(|step| **step != Close).count();
-        let seen_until = history[..while_open].iter().rposition(|step| *step == TakeError).unwrap_or(0);
+        let seen_until =
+            history[..while_open].iter().rposition(|step| *step == TakeError).unwrap_or(0);
         (seen_until..history.len()).find(|index| history[*index] == Fail)
     }
 
-    /// Compares the commits of all callers with the rule, and continues with each step that is possible after this history.
+    /// Compares the commits of all callers with the rule, and continues with each step that is
+    /// possible after this history.
     fn check_all_histories(state: &CallbackState, history: &[Step], callbacks: &[CallbackId]) {
         let last_step = last_callback_step(history);
         let running = callbacks.len().checked_sub(1).filter(|_| last_step == Some(Begin));
@@ -135,10 +147,18 @@ mod tests {
             let is_own = caller.is_some() && caller == running;
             let result = state.check_commit(caller.map(|index| callbacks[index]));
             if let Some(index) = unseen_failure(history) {
-                assert_eq!(result.map_err(|error| error.to_string()), Err(index.to_string()), "{history:?}");
+                assert_eq!(
+                    result.map_err(|error| error.to_string()),
+                    Err(index.to_string()),
+                    "{history:?}"
+                );
             } else if matches!(last_step, Some(Begin | Interrupt)) && !is_own {
                 let kind = result.map_err(|error| error.kind());
-                assert_eq!(kind, Err(ErrorKind::RebalanceInProgress), "{caller:?} after {history:?}");
+                assert_eq!(
+                    kind,
+                    Err(ErrorKind::RebalanceInProgress),
+                    "{caller:?} after {history:?}"
+                );
             } else {
                 assert!(result.is_ok(), "{caller:?} after {history:?}");
             }
@@ -146,7 +166,8 @@ mod tests {
         if history.len() == 7 {
             return;
         }
-        let of_callback: &[Step] = if running.is_some() { &[Succeed, Fail, Interrupt] } else { &[Begin] };
+        let of_callback: &[Step] =
+            if running.is_some() { &[Succeed, Fail, Interrupt] } else { &[Begin] };
         for &step in of_callback.iter().chain(&[TakeError, Close]) {
             let (mut state, mut callbacks) = (state.clone(), callbacks.to_vec());
             match step {
@@ -154,7 +175,9 @@ mod tests {
                 Succeed => state.end(Ok(())),
                 Fail => state.end(Err(Error::other(history.len().to_string()))),
                 Interrupt => state.interrupt(),
-                TakeError => assert_eq!(state.take_error().is_some(), unseen_failure(history).is_some()),
+                TakeError => {
+                    assert_eq!(state.take_error().is_some(), unseen_failure(history).is_some())
+                }
                 Close => state.close(),
             }
             check_all_histories(&state, &[history, &[step]].concat(), &callbacks);

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use milena_protocol::messages::join_group_response::JoinGroupResponseMember;
 use milena_protocol::messages::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, LeaveGroupRequest,
-    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
+    HeartbeatRequest, JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+    LeaveGroupRequest, SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
 use milena_protocol::{EncodeError, ErrorCode, Uuid};
 
@@ -19,8 +19,8 @@ use super::group_requests::{Heartbeats, LeaveGroup, is_temporary, reason, to_mil
 use super::member_lifecycle::{LifecycleStep, MemberLifecycle};
 use super::successor_check::SuccessorCheck;
 use super::{
-    AssignableTopics, Assignor, ConsumerTurn, GroupConfig, GroupMember, GroupMetadata, decode_assignment,
-    decode_subscription, encode_assignment, encode_subscription,
+    AssignableTopics, Assignor, ConsumerTurn, GroupConfig, GroupMember, GroupMetadata,
+    decode_assignment, decode_subscription, encode_assignment, encode_subscription,
 };
 use crate::client::{Completion, RequestManager, Target, UnsentRequest};
 use crate::cluster::{NodeId, TopicPartition};
@@ -34,11 +34,12 @@ use crate::warnings::Activity;
 
 const PROTOCOL_TYPE: &str = "consumer";
 
-/// How much longer than max.poll.interval.ms JoinGroup and SyncGroup wait. Kafka: `JOIN_GROUP_TIMEOUT_LAPSE`.
+/// How much longer than max.poll.interval.ms JoinGroup and SyncGroup wait. Kafka:
+/// `JOIN_GROUP_TIMEOUT_LAPSE`.
 const JOIN_TIMEOUT_LAPSE: Duration = Duration::from_secs(5);
 
-/// How long the leader waits for the metadata of a topic at most. Then it assigns the known partitions, and starts another
-/// rebalance when the metadata arrives.
+/// How long the leader waits for the metadata of a topic at most. Then it assigns the known
+/// partitions, and starts another rebalance when the metadata arrives.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -58,13 +59,16 @@ enum ClassicPhase {
 
 /// The generation of the last JoinGroup, until a SyncGroup succeeds (behaviour consumer_75).
 ///
-/// A coordinator stores a generation only when the leader's assignment arrives. Until then, the generation exists only in the memory of
-/// one broker, and its number means nothing to any other. Suppose that broker 1 answers JoinGroup with generation 8 and then dies. Broker
-/// 2 loads generation 7, and completes a generation 8 of its own, in which another member owns this member's partitions. Broker 2 keeps a
-/// static member that has not joined, and would accept its heartbeats and its SyncGroup for "generation 8".
+/// A coordinator stores a generation only when the leader's assignment arrives. Until then, the
+/// generation exists only in the memory of one broker, and its number means nothing to any other.
+/// Suppose that broker 1 answers JoinGroup with generation 8 and then dies. Broker 2 loads
+/// generation 7, and completes a generation 8 of its own, in which another member owns this
+/// member's partitions. Broker 2 keeps a static member that has not joined, and would accept its
+/// heartbeats and its SyncGroup for "generation 8".
 ///
-/// So only heartbeats and SyncGroup use this generation, SyncGroup goes only to the broker that has given it out, and the member joins
-/// again when its coordinator changes. Java's consumer also fails a pending SyncGroup when it loses its coordinator.
+/// So only heartbeats and SyncGroup use this generation, SyncGroup goes only to the broker that has
+/// given it out, and the member joins again when its coordinator changes. Java's consumer also
+/// fails a pending SyncGroup when it loses its coordinator.
 #[derive(Debug)]
 struct UnsyncedGeneration {
     member: GroupMetadata,
@@ -91,7 +95,8 @@ pub(super) struct ClassicMembership {
     heartbeats: Heartbeats,
     leader: Option<GroupLeader>,
     successor_check: SuccessorCheck,
-    /// JoinGroup requests without a member id that were in flight when the member left. See [`Self::leave`].
+    /// JoinGroup requests without a member id that were in flight when the member left. See
+    /// [`Self::leave`].
     abandoned_joins: BTreeSet<RequestToken>,
 }
 
@@ -107,7 +112,10 @@ impl ClassicMembership {
             unsynced: None,
             last_owned: BTreeSet::new(),
             last_generation: None,
-            heartbeats: Heartbeats::new(config.classic_heartbeat_interval(), config.session_timeout),
+            heartbeats: Heartbeats::new(
+                config.classic_heartbeat_interval(),
+                config.session_timeout,
+            ),
             leader: None,
             successor_check: SuccessorCheck::Done,
             abandoned_joins: BTreeSet::new(),
@@ -121,7 +129,9 @@ impl ClassicMembership {
         }
         match (&mut self.phase, self.rejoin) {
             (ClassicPhase::Stable, Some(reason)) => self.begin_join(reason, turn),
-            (ClassicPhase::BeforeJoin, _) if turn.now >= self.lifecycle.retry.next_at => self.send_join(turn),
+            (ClassicPhase::BeforeJoin, _) if turn.now >= self.lifecycle.retry.next_at => {
+                self.send_join(turn)
+            }
             (&mut ClassicPhase::Leading(until), _) => return self.lead(until, turn),
             (ClassicPhase::Assigned(assigned), _) => {
                 self.last_owned = std::mem::take(assigned);
@@ -136,7 +146,8 @@ impl ClassicMembership {
         None
     }
 
-    /// Joins the group. First revokes all partitions; with a cooperative assignor only those of unsubscribed topics.
+    /// Joins the group. First revokes all partitions; with a cooperative assignor only those of
+    /// unsubscribed topics.
     fn begin_join(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
         self.lifecycle.begin_rebalance(reason, turn);
         let MemberLifecycle { config, topics, owned, .. } = &mut self.lifecycle;
@@ -151,7 +162,11 @@ impl ClassicMembership {
     }
 
     fn member_for(&self, assignor: Assignor) -> GroupMember {
-        let owned = if assignor == Assignor::Sticky { &self.last_owned } else { self.lifecycle.owned.get() };
+        let owned = if assignor == Assignor::Sticky {
+            &self.last_owned
+        } else {
+            self.lifecycle.owned.get()
+        };
         GroupMember {
             topics: self.lifecycle.topics.names().iter().cloned().collect(),
             owned: owned.iter().cloned().collect(),
@@ -174,7 +189,9 @@ impl ClassicMembership {
         };
         let protocols = match config.assignors.iter().map(encode).collect() {
             Ok(protocols) => protocols,
-            Err(error) => return self.handle_failure(RequestFailure::Encode(Arc::new(error)), turn),
+            Err(error) => {
+                return self.handle_failure(RequestFailure::Encode(Arc::new(error)), turn);
+            }
         };
         let request = JoinGroupRequest {
             group_id: config.group_id.clone(),
@@ -187,7 +204,8 @@ impl ClassicMembership {
             reason: reason(self.join_reason),
         };
         turn.state.group.is_joining = true;
-        self.phase = ClassicPhase::Joining(self.submit(self.lifecycle.coordinator.clone(), request, turn));
+        self.phase =
+            ClassicPhase::Joining(self.submit(self.lifecycle.coordinator.clone(), request, turn));
     }
 
     /// Submits a request that the coordinator answers when the other members are ready.
@@ -207,23 +225,29 @@ impl ClassicMembership {
         turn.client.submit(target, request, turn.now)
     }
 
-    /// The longest that the member may pause during a rebalance. The coordinator removes a member that has neither synced nor rejoined
-    /// within max.poll.interval.ms.
+    /// The longest that the member may pause during a rebalance. The coordinator removes a member
+    /// that has neither synced nor rejoined within max.poll.interval.ms.
     fn rebalance_pause_max(&self) -> Duration {
         self.lifecycle.config.max_poll_interval / 2
     }
 
-    fn handle_join(&mut self, response: JoinGroupResponse, coordinator: NodeId, turn: &mut ConsumerTurn<'_>) {
+    fn handle_join(
+        &mut self,
+        response: JoinGroupResponse,
+        coordinator: NodeId,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
         let member = &mut turn.state.group.member;
         let generation = latest_membership(self.unsynced.as_ref(), member).generation;
-        // A KIP-848 group has no leader, and its generations are member epochs. Those can skip values without the member losing its
-        // partitions.
+        // A KIP-848 group has no leader, and its generations are member epochs. Those can skip
+        // values without the member losing its partitions.
         let has_missed_generation =
             response.generation_id > generation.saturating_add(1) && !response.leader.is_empty();
         member.member_id.clone_from(&response.member_id);
         self.last_generation = Some(response.generation_id);
-        // The coordinator keeps a static member that does not join in time, and the leader may give its partitions away. With this
-        // generation, the member could commit records that another member has handled meanwhile (behaviour consumer_75).
+        // The coordinator keeps a static member that does not join in time, and the leader may give
+        // its partitions away. With this generation, the member could commit records that another
+        // member has handled meanwhile (behaviour consumer_75).
         if has_missed_generation && !self.lifecycle.owned.get().is_empty() {
             tracing::warn!(
                 group = self.lifecycle.config.group_id,
@@ -232,7 +256,8 @@ impl ClassicMembership {
             return self.lose_generation("the member has missed a generation", turn);
         }
         let member = GroupMetadata { generation: response.generation_id, ..member.clone() };
-        self.unsynced = Some(UnsyncedGeneration { member, coordinator, leader_id: response.leader.clone() });
+        self.unsynced =
+            Some(UnsyncedGeneration { member, coordinator, leader_id: response.leader.clone() });
         self.heartbeats.restart(turn.now);
         self.lifecycle.session.stop_timeout();
         self.lifecycle.session.note_new_generation();
@@ -241,21 +266,24 @@ impl ClassicMembership {
             return self.send_sync(Vec::new(), turn);
         }
         let assignor = Assignor::from_name(&self.protocol);
-        let Some(assignor) = assignor.filter(|assignor| self.lifecycle.config.assignors.contains(assignor))
+        let Some(assignor) =
+            assignor.filter(|assignor| self.lifecycle.config.assignors.contains(assignor))
         else {
             return self.handle_refusal(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, turn);
         };
         match GroupLeader::new(&self.lifecycle.config.group_id, assignor, response) {
             Ok(leader) => {
                 self.leader = Some(leader);
-                self.phase =
-                    ClassicPhase::Leading(turn.now + METADATA_TIMEOUT.min(self.rebalance_pause_max()));
+                self.phase = ClassicPhase::Leading(
+                    turn.now + METADATA_TIMEOUT.min(self.rebalance_pause_max()),
+                );
             }
             Err(error) => self.fail(error, turn),
         }
     }
 
-    /// Computes the assignment when the metadata of all topics is known. Until then, returns when to try again.
+    /// Computes the assignment when the metadata of all topics is known. Until then, returns when
+    /// to try again.
     fn lead(&mut self, until: Instant, turn: &mut ConsumerTurn<'_>) -> Option<Instant> {
         let Some(leader) = &mut self.leader else {
             bug!("the member leads its group without the other members");
@@ -271,7 +299,11 @@ impl ClassicMembership {
         None
     }
 
-    fn send_sync(&mut self, assignments: Vec<SyncGroupRequestAssignment>, turn: &mut ConsumerTurn<'_>) {
+    fn send_sync(
+        &mut self,
+        assignments: Vec<SyncGroupRequestAssignment>,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
         let Some(UnsyncedGeneration { member, coordinator, .. }) = &self.unsynced else {
             bug!("the member syncs without a generation");
             return self.repeat_join("the member has no generation", turn);
@@ -304,7 +336,12 @@ impl ClassicMembership {
             Err(cause) => {
                 let group = &self.lifecycle.config.group_id;
                 self.fail(
-                    errors::undecodable_member_data(group, &unsynced.leader_id, "an assignment", cause),
+                    errors::undecodable_member_data(
+                        group,
+                        &unsynced.leader_id,
+                        "an assignment",
+                        cause,
+                    ),
                     turn,
                 );
             }
@@ -314,10 +351,12 @@ impl ClassicMembership {
     fn apply_assignment(&mut self, turn: &mut ConsumerTurn<'_>) {
         let MemberLifecycle { owned, topics, .. } = &mut self.lifecycle;
         let revoked: BTreeSet<_> = owned.get().difference(&self.last_owned).cloned().collect();
-        let added = self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
+        let added =
+            self.last_owned.difference(owned.get()).map(|new| (new.clone(), Uuid::ZERO)).collect();
         if !revoked.is_empty() {
             self.rejoin = Some("partitions were released for other members");
-        } else if self.last_owned.iter().any(|partition| !topics.names().contains(&partition.topic)) {
+        } else if self.last_owned.iter().any(|partition| !topics.names().contains(&partition.topic))
+        {
             self.rejoin = Some("the assignment does not match the subscription");
         }
         owned.change(revoked, added, turn);
@@ -337,8 +376,9 @@ impl ClassicMembership {
 
     /// Ends the membership, and gives the member id back.
     ///
-    /// The coordinator creates that id when it reads the first JoinGroup, and from then on each rebalance of the group waits up to
-    /// session.timeout.ms for it. So if that request is in flight, the member sends LeaveGroup when the response tells it the id.
+    /// The coordinator creates that id when it reads the first JoinGroup, and from then on each
+    /// rebalance of the group waits up to session.timeout.ms for it. So if that request is in
+    /// flight, the member sends LeaveGroup when the response tells it the id.
     fn leave(&mut self, reason: &str, turn: &mut ConsumerTurn<'_>) {
         let member = turn.state.group.member.clone();
         if let ClassicPhase::Joining(request) = self.phase
@@ -350,7 +390,8 @@ impl ClassicMembership {
             self.phase = ClassicPhase::Stable;
         }
         self.cancel_requests(turn);
-        // A static member keeps its id, so that it cannot fence a newer instance when it joins again.
+        // A static member keeps its id, so that it cannot fence a newer instance when it joins
+        // again.
         if self.lifecycle.leaves_permanently() && !member.member_id.is_empty() {
             turn.state.group.member.member_id.clear();
             self.lifecycle.send_leave(LeaveGroup { member, reason: reason.to_owned() }, turn);
@@ -378,8 +419,14 @@ impl ClassicMembership {
             ErrorCode::REBALANCE_IN_PROGRESS => {
                 self.rejoin.get_or_insert("the group is rebalancing");
             }
-            ErrorCode::ILLEGAL_GENERATION | ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::GROUP_ID_NOT_FOUND => {
-                turn.client.warnings().note_lost_membership(&self.lifecycle.config.group_id, code, turn.now);
+            ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::GROUP_ID_NOT_FOUND => {
+                turn.client.warnings().note_lost_membership(
+                    &self.lifecycle.config.group_id,
+                    code,
+                    turn.now,
+                );
                 if code != ErrorCode::ILLEGAL_GENERATION {
                     turn.state.group.member.member_id.clear();
                 }
@@ -410,7 +457,9 @@ impl ClassicMembership {
     /// Abandons the unsynced generation if the coordinator is no longer the broker that issued it.
     fn follow_coordinator(&mut self, turn: &mut ConsumerTurn<'_>) {
         let Some(unsynced) = &self.unsynced else { return };
-        let Some(current) = turn.client.known_coordinator(&self.lifecycle.coordinator) else { return };
+        let Some(current) = turn.client.known_coordinator(&self.lifecycle.coordinator) else {
+            return;
+        };
         if current == unsynced.coordinator {
             return;
         }
@@ -424,18 +473,21 @@ impl ClassicMembership {
         self.repeat_join("the coordinator has changed", turn);
     }
 
-    /// Returns a static member to its last synced generation, because its coordinator has moved or may have restarted.
+    /// Returns a static member to its last synced generation, because its coordinator has moved or
+    /// may have restarted.
     ///
-    /// `handle_join` then notices if the group has completed a generation without this member, even one with the same number as the
-    /// unsynced generation. The price is a false alarm: the member also loses its partitions if it did belong to that generation. A dynamic
-    /// member does not need this precaution, because the coordinator removes it when it misses a join.
+    /// `handle_join` then notices if the group has completed a generation without this member, even
+    /// one with the same number as the unsynced generation. The price is a false alarm: the member
+    /// also loses its partitions if it did belong to that generation. A dynamic member does not
+    /// need this precaution, because the coordinator removes it when it misses a join.
     fn forget_unsynced_generation(&mut self, turn: &mut ConsumerTurn<'_>) {
         if turn.state.group.member.instance_id.is_some() && self.unsynced.take().is_some() {
             self.heartbeats.cancel(turn.client);
         }
     }
 
-    /// Sends JoinGroup again. It replaces a failed SyncGroup, too, because a new coordinator may not know the generation.
+    /// Sends JoinGroup again. It replaces a failed SyncGroup, too, because a new coordinator may
+    /// not know the generation.
     fn repeat_join(&mut self, reason: &'static str, turn: &mut ConsumerTurn<'_>) {
         self.lifecycle.rebalance.fail(reason, turn);
         self.lifecycle.begin_rebalance(reason, turn);
@@ -456,9 +508,12 @@ impl ClassicMembership {
                 if !response.error_code.is_stale_coordinator() {
                     self.lifecycle.session.stop_timeout();
                 }
-                if [ErrorCode::NONE, ErrorCode::REBALANCE_IN_PROGRESS].contains(&response.error_code) {
+                if [ErrorCode::NONE, ErrorCode::REBALANCE_IN_PROGRESS]
+                    .contains(&response.error_code)
+                {
                     self.lifecycle.session.note_heartbeat_accepted();
-                    // During a join, only its success ends the streak, because the coordinator may accept heartbeats and refuse SyncGroup.
+                    // During a join, only its success ends the streak, because the coordinator may
+                    // accept heartbeats and refuse SyncGroup.
                     if !turn.state.group.is_joining {
                         self.lifecycle.retry.streak.end();
                     }
@@ -477,8 +532,9 @@ impl ClassicMembership {
         }
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         let is_current = self.heartbeats.end().as_ref() == Some(member);
-        // During a join, ILLEGAL_GENERATION is expected only until JoinGroup has succeeded. After that the member has the latest
-        // generation, so the error comes from a new coordinator, which may reuse the generation's number.
+        // During a join, ILLEGAL_GENERATION is expected only until JoinGroup has succeeded. After
+        // that the member has the latest generation, so the error comes from a new coordinator,
+        // which may reuse the generation's number.
         let has_joined = matches!(self.phase, ClassicPhase::Leading(_) | ClassicPhase::Syncing(_));
         let is_expected = turn.state.group.is_joining
             && (code == ErrorCode::REBALANCE_IN_PROGRESS
@@ -488,7 +544,8 @@ impl ClassicMembership {
         }
     }
 
-    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. If the response has an error, returns its code.
+    /// Handles a response to JoinGroup or SyncGroup that continues the rebalance. If the response
+    /// has an error, returns its code.
     fn handle_rebalance_response(
         &mut self,
         completion: &Completion,
@@ -508,7 +565,9 @@ impl ClassicMembership {
                         self.phase = ClassicPhase::BeforeJoin;
                     }
                     // The name belongs to a group of another type.
-                    ErrorCode::GROUP_ID_NOT_FOUND => return Ok(ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+                    ErrorCode::GROUP_ID_NOT_FOUND => {
+                        return Ok(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+                    }
                     code => return Ok(code),
                 }
             }
@@ -561,7 +620,13 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         let member = latest_membership(self.unsynced.as_ref(), &turn.state.group.member);
         if member.has_generation() {
             let MemberLifecycle { coordinator, session, .. } = &mut self.lifecycle;
-            poll_at = poll_at.min(self.heartbeats.poll(coordinator, member, session, turn.client, turn.now));
+            poll_at = poll_at.min(self.heartbeats.poll(
+                coordinator,
+                member,
+                session,
+                turn.client,
+                turn.now,
+            ));
         }
         if self.heartbeats.awaits_response() {
             self.lifecycle.session.await_response(&self.lifecycle.config, turn.now);
@@ -574,7 +639,8 @@ impl RequestManager<ConsumerState> for ClassicMembership {
             return self.handle_heartbeat(completion, turn);
         }
         if self.successor_check == SuccessorCheck::Describing(completion.token) {
-            let topics = self.leader.as_ref().map_or(self.lifecycle.topics.names(), |leader| &leader.topics);
+            let topics =
+                self.leader.as_ref().map_or(self.lifecycle.topics.names(), |leader| &leader.topics);
             if self.successor_check.handle_completion(completion, topics, turn) {
                 self.rejoin.get_or_insert("a partition has no owner");
             }
@@ -593,7 +659,8 @@ impl RequestManager<ConsumerState> for ClassicMembership {
         match self.handle_rebalance_response(&completion, turn) {
             Ok(ErrorCode::NONE) => {}
             Ok(code @ ErrorCode::REBALANCE_IN_PROGRESS) => {
-                // One interrupted rebalance is normal. If each one is interrupted, the member never gets its partitions.
+                // One interrupted rebalance is normal. If each one is interrupted, the member never
+                // gets its partitions.
                 self.lifecycle.report_failure(Activity::Join, Error::from_code(code), turn);
                 self.repeat_join("the group has begun another rebalance", turn);
             }
@@ -616,7 +683,8 @@ impl RequestManager<ConsumerState> for ClassicMembership {
 
     fn handle_metadata(&mut self, _: &MetadataChange, turn: &mut ConsumerTurn<'_>) {
         let is_assigned = !matches!(self.phase, ClassicPhase::Leading(_));
-        if is_assigned && self.leader.as_ref().is_some_and(|leader| leader.is_outdated(&turn.client.metadata))
+        if is_assigned
+            && self.leader.as_ref().is_some_and(|leader| leader.is_outdated(&turn.client.metadata))
         {
             self.rejoin.get_or_insert("the partitions of a subscribed topic have changed");
         }
@@ -645,10 +713,11 @@ struct GroupLeader {
     assignor: Assignor,
     members: Vec<GroupMember>,
     topics: BTreeSet<Arc<str>>,
-    /// Whether the coordinator keeps the old assignment, because a static leader has joined again (KIP-814). The
-    /// leader then only watches for changed topics.
+    /// Whether the coordinator keeps the old assignment, because a static leader has joined again
+    /// (KIP-814). The leader then only watches for changed topics.
     skips_assignment: bool,
-    /// The partitions and racks that the assignment is based on. When they change, the group must rebalance.
+    /// The partitions and racks that the assignment is based on. When they change, the group must
+    /// rebalance.
     assigned_for: AssignableTopics,
 }
 
@@ -669,10 +738,17 @@ impl GroupLeader {
         let members = response.members.into_iter().map(member).collect::<Result<Vec<_>, _>>()?;
         let topics = members.iter().flat_map(|member| member.topics.iter().cloned()).collect();
         let assigned_for = AssignableTopics::default();
-        Ok(Self { assignor, members, topics, skips_assignment: response.skip_assignment, assigned_for })
+        Ok(Self {
+            assignor,
+            members,
+            topics,
+            skips_assignment: response.skip_assignment,
+            assigned_for,
+        })
     }
 
-    /// Requests the metadata of all topics of the group. Returns false while the metadata of a topic is missing.
+    /// Requests the metadata of all topics of the group. Returns false while the metadata of a
+    /// topic is missing.
     fn want_topics(&self, metadata: &mut Metadata, now: Instant) -> bool {
         let mut are_known = true;
         for topic in &self.topics {
@@ -687,7 +763,10 @@ impl GroupLeader {
     }
 
     /// Assigns the partitions that are in the metadata now.
-    fn assign(&mut self, metadata: &Metadata) -> Result<Vec<SyncGroupRequestAssignment>, EncodeError> {
+    fn assign(
+        &mut self,
+        metadata: &Metadata,
+    ) -> Result<Vec<SyncGroupRequestAssignment>, EncodeError> {
         self.assigned_for = AssignableTopics::of(&self.topics, metadata.cluster());
         if self.skips_assignment {
             return Ok(Vec::new());
@@ -700,8 +779,8 @@ impl GroupLeader {
         assigned.into_iter().map(encode).collect()
     }
 
-    /// Whether partitions, or the racks of their replicas, have changed since the assignment (KIP-881). Racks count only if a
-    /// member has one.
+    /// Whether partitions, or the racks of their replicas, have changed since the assignment
+    /// (KIP-881). Racks count only if a member has one.
     fn is_outdated(&self, metadata: &Metadata) -> bool {
         // During a rebootstrap, the brokers and their racks are unknown.
         if metadata.cluster().is_bootstrap() {

@@ -1,12 +1,14 @@
 //! [`CommitManager`]: commits offsets. Kafka: `CommitRequestManager`.
 //!
-//! `PartitionOffsets` decides which offset may be committed. This file makes sure that commits take effect in the right order, because the
-//! coordinator simply keeps the last offset that it receives, even a lower one. If commits of 10 and 20 were in flight together and the
-//! first had to be retried, the group would end at 10. So only one request is in flight, and the calls that wait are merged into the next
-//! one, where a later call replaces the offset of an earlier one.
+//! `PartitionOffsets` decides which offset may be committed. This file makes sure that commits take
+//! effect in the right order, because the coordinator simply keeps the last offset that it
+//! receives, even a lower one. If commits of 10 and 20 were in flight together and the first had to
+//! be retried, the group would end at 10. So only one request is in flight, and the calls that wait
+//! are merged into the next one, where a later call replaces the offset of an earlier one.
 //!
-//! A request that has timed out can still arrive after its successor, and the client cannot notice that. Therefore it never leaves out an
-//! offset because the group "already has it": the next commit of 20 is what repairs the late 10.
+//! A request that has timed out can still arrive after its successor, and the client cannot notice
+//! that. Therefore it never leaves out an offset because the group "already has it": the next
+//! commit of 20 is what repairs the late 10.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,12 +24,16 @@ use crate::backoff::{RETRY_MIN, RetrySchedule};
 use crate::client::calls::queue_full;
 use crate::client::{CallReceiver, Completion, RequestManager, Slot, UnsentRequest};
 use crate::cluster::TopicPartition;
-use crate::consumer::{ConsumerState, FetchId, FetchPosition, PartitionOffsets, RecordOrigin, errors};
+use crate::consumer::{
+    ConsumerState, FetchId, FetchPosition, PartitionOffsets, RecordOrigin, errors,
+};
 use crate::error::Error;
 use crate::invariant::bug;
 use crate::metadata::{Metadata, RefreshReason};
 use crate::network::{RequestToken, Versioned};
-use crate::requests::{COMMIT_WITH_EPOCH, OffsetAndMetadata, TopicIds, commit_request, commit_results};
+use crate::requests::{
+    COMMIT_WITH_EPOCH, OffsetAndMetadata, TopicIds, commit_request, commit_results,
+};
 use crate::time::Instant;
 use crate::warnings::Activity;
 
@@ -37,10 +43,12 @@ const CALLS_MAX: usize = 10_000;
 /// How long auto-commit waits for fresh metadata if partitions are paused.
 const REFRESH_TIME: Duration = Duration::from_millis(200);
 
-/// The fraction of the close timeout that is reserved for leaving the group, in case the last commit does not complete.
+/// The fraction of the close timeout that is reserved for leaving the group, in case the last
+/// commit does not complete.
 const LEAVE_SHARE: u32 = 4;
 
-/// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (behaviour transactions_82).
+/// Transactions renew unchanged offsets every metadata.max.age.ms, within these limits (behaviour
+/// transactions_82).
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(20);
 const RENEWAL_INTERVAL_MAX: Duration = Duration::from_hours(1);
 
@@ -54,7 +62,8 @@ enum CommitRecovery {
     None,
 }
 
-/// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the order of the calls.
+/// The OffsetCommit in flight. There is only one at a time, so that commits take effect in the
+/// order of the calls.
 #[derive(Debug)]
 struct CommitInFlight {
     token: RequestToken,
@@ -73,7 +82,8 @@ struct CommitInFlight {
 
 /// Commits offsets, for calls of the application and for auto-commit.
 ///
-/// Unchanged offsets are sent too, because a delayed request may have overwritten them at the coordinator (behaviour consumer_80).
+/// Unchanged offsets are sent too, because a delayed request may have overwritten them at the
+/// coordinator (behaviour consumer_80).
 #[derive(Debug)]
 pub(super) struct CommitManager {
     config: Arc<GroupConfig>,
@@ -128,13 +138,14 @@ impl CommitManager {
                 self.calls.push_back(call);
             }
         }
-        // Only the lookup of committed offsets needs to know which partitions are being committed, so we check just the partitions that are
-        // waiting for such a lookup.
+        // Only the lookup of committed offsets needs to know which partitions are being committed,
+        // so we check just the partitions that are waiting for such a lookup.
         let group = &mut turn.state.group;
         let in_flight = self.in_flight.iter().map(|commit| &commit.offsets);
         let pending = self.calls.iter().map(|call| &call.offsets).chain(in_flight);
-        let is_pending =
-            |partition: &&TopicPartition| pending.clone().any(|offsets| offsets.contains_key(partition));
+        let is_pending = |partition: &&TopicPartition| {
+            pending.clone().any(|offsets| offsets.contains_key(partition))
+        };
         group.committing = group.unpositioned.iter().filter(is_pending).cloned().collect();
     }
 
@@ -157,7 +168,9 @@ impl CommitManager {
             self.channel.update(|state| state.is_renewal_due = true);
         }
         let max_age = self.config.consumer.client.metadata_max_age;
-        *self.renew_at.get_or_insert(turn.now + max_age.clamp(RENEWAL_INTERVAL_MIN, RENEWAL_INTERVAL_MAX))
+        *self
+            .renew_at
+            .get_or_insert(turn.now + max_age.clamp(RENEWAL_INTERVAL_MIN, RENEWAL_INTERVAL_MAX))
     }
 
     /// Returns the handled offsets, if auto-commit is due.
@@ -166,8 +179,9 @@ impl CommitManager {
         if !self.config.auto_commit || turn.now < self.auto_commit_at && group.released.is_none() {
             return OffsetsToCommit::new();
         }
-        // A paused partition is not fetched, so we would not notice if its topic were recreated. Older brokers commit by topic name, and
-        // would apply the old offset to the new topic, so we refresh the metadata first (behaviour consumer_84).
+        // A paused partition is not fetched, so we would not notice if its topic were recreated.
+        // Older brokers commit by topic name, and would apply the old offset to the new topic, so
+        // we refresh the metadata first (behaviour consumer_84).
         let can_wait = !self.is_closing && group.released.is_none();
         if !std::mem::take(&mut self.has_requested_metadata)
             && can_wait
@@ -182,8 +196,8 @@ impl CommitManager {
         } else {
             turn.now + self.config.auto_commit_interval.max(RETRY_MIN)
         };
-        // Auto-commit skips its turn rather than overtake a rebalance callback. The lock keeps a callback from beginning, and from storing
-        // offsets, before we have read the positions.
+        // Auto-commit skips its turn rather than overtake a rebalance callback. The lock keeps a
+        // callback from beginning, and from storing offsets, before we have read the positions.
         let state = self.channel.lock();
         if state.callbacks.check_commit(None).is_err() {
             return OffsetsToCommit::new();
@@ -191,8 +205,8 @@ impl CommitManager {
         let mut handled = turn.state.buffer.positions(PartitionOffsets::committable);
         drop(state);
         let metadata = &turn.client.metadata;
-        // Skip topics that are missing. Such a topic may be recreated at any moment, and older brokers would apply the offset to the new
-        // topic, because they commit by name.
+        // Skip topics that are missing. Such a topic may be recreated at any moment, and older
+        // brokers would apply the offset to the new topic, because they commit by name.
         handled.retain(|(partition, _, id)| {
             !is_recreated(partition, *id, metadata)
                 && !metadata.may_be_recreated(&partition.topic)
@@ -201,26 +215,38 @@ impl CommitManager {
         to_commit(handled)
     }
 
-    /// Takes the waiting calls, and adds their offsets. Refuses the partitions that have had another owner since the call.
-    fn merge_calls(&mut self, offsets: &mut OffsetsToCommit, turn: &ConsumerTurn<'_>) -> Vec<CommitCall> {
+    /// Takes the waiting calls, and adds their offsets. Refuses the partitions that have had
+    /// another owner since the call.
+    fn merge_calls(
+        &mut self,
+        offsets: &mut OffsetsToCommit,
+        turn: &ConsumerTurn<'_>,
+    ) -> Vec<CommitCall> {
         let mut calls = Vec::new();
         for call in self.calls.drain(..) {
-            // The request carries the member's current generation, not the one from the time of the call. Suppose that a commit of 10 waits
-            // for a retry while the partition moves to another member, which commits 50, and then comes back. The coordinator would accept
-            // our 10 and undo that progress. So owning the partition now is not enough: the member must have owned it without interruption
-            // since the call.
+            // The request carries the member's current generation, not the one from the time of the
+            // call. Suppose that a commit of 10 waits for a retry while the partition moves to
+            // another member, which commits 50, and then comes back. The coordinator would accept
+            // our 10 and undo that progress. So owning the partition now is not enough: the member
+            // must have owned it without interruption since the call.
             let is_foreign = |partition: &&TopicPartition| {
-                let is_owned = |offsets: &mut PartitionOffsets| offsets.is_owned_since(call.last_id);
-                call.is_subscribed && turn.state.buffer.with_offsets(partition, is_owned) != Some(true)
+                let is_owned =
+                    |offsets: &mut PartitionOffsets| offsets.is_owned_since(call.last_id);
+                call.is_subscribed
+                    && turn.state.buffer.with_offsets(partition, is_owned) != Some(true)
             };
             let foreign = call.offsets.keys().filter(is_foreign).cloned().collect();
             let Some(mut call) = call.without_foreign(foreign) else { continue };
-            call.refuse_recreated(|partition, id| is_recreated(partition, id, &turn.client.metadata));
+            call.refuse_recreated(|partition, id| {
+                is_recreated(partition, id, &turn.client.metadata)
+            });
             offsets.extend(call.offsets.clone());
             calls.push(call);
         }
-        // While a topic is missing from the metadata, the waiting offsets may belong to both a deleted topic and its replacement.
-        let mixed = TopicIds::ambiguous(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+        // While a topic is missing from the metadata, the waiting offsets may belong to both a
+        // deleted topic and its replacement.
+        let mixed =
+            TopicIds::ambiguous(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
         if !mixed.is_empty() {
             offsets.retain(|partition, _| !mixed.contains(&partition.topic));
             for call in &mut calls {
@@ -234,9 +260,11 @@ impl CommitManager {
     fn commit(&mut self, turn: &mut ConsumerTurn<'_>) {
         // The last auto-commit must follow the calls, because it may have newer offsets.
         let is_last = self.calls.is_empty() || !self.is_closing;
-        let mut offsets = if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
+        let mut offsets =
+            if is_last { self.take_auto_commit(turn) } else { OffsetsToCommit::new() };
         let is_automatic = !offsets.is_empty();
-        // Take the calls again, because a call that was made before we read these positions must not be sent after them.
+        // Take the calls again, because a call that was made before we read these positions must
+        // not be sent after them.
         self.take_calls(turn);
         let mut calls = self.merge_calls(&mut offsets, turn);
         let group = &mut turn.state.group;
@@ -245,12 +273,17 @@ impl CommitManager {
             turn.poll_again |= group.released.take().is_some() || !calls.is_empty();
             return;
         }
-        let topic_ids = TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
-        let request = member_commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
+        let topic_ids =
+            TopicIds::new(offsets.iter().map(|(partition, (_, id))| (&partition.topic, *id)));
+        let request =
+            member_commit_request(&offsets, &topic_ids, &group.member, self.config.protocol);
         let timeout_at = turn.now + self.config.consumer.client.request_timeout;
         let deadline = calls.iter().map(|call| call.deadline).fold(timeout_at, Instant::min);
-        let token =
-            turn.client.submit(self.config.coordinator(), UnsentRequest::new(request, deadline), turn.now);
+        let token = turn.client.submit(
+            self.config.coordinator(),
+            UnsentRequest::new(request, deadline),
+            turn.now,
+        );
         let (member, ends_release, was_joining) =
             (group.member.clone(), group.released.is_some(), group.is_joining);
         self.in_flight = Some(CommitInFlight {
@@ -272,15 +305,22 @@ impl CommitManager {
         results: &BTreeMap<TopicPartition, ErrorCode>,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends the retries.
+        // The coordinator may not know a new topic yet. If the topic was deleted, the refresh ends
+        // the retries.
         let cluster = Arc::clone(turn.client.metadata.cluster());
-        let exists =
-            |partition: &TopicPartition| cluster.partition(&partition.topic, partition.partition).is_some();
+        let exists = |partition: &TopicPartition| {
+            cluster.partition(&partition.topic, partition.partition).is_some()
+        };
         if let Some((partition, &code)) =
             results.iter().find(|(partition, code)| code.is_retriable() && exists(partition))
         {
             turn.client.metadata.request_update(RefreshReason::Stale(code));
-            return self.fail(commit, &errors::offset_refused(partition, code), CommitRecovery::Retry, turn);
+            return self.fail(
+                commit,
+                &errors::offset_refused(partition, code),
+                CommitRecovery::Retry,
+                turn,
+            );
         }
         let error_of = |partition: &TopicPartition| match results.get(partition) {
             Some(&ErrorCode::NONE) => None,
@@ -308,8 +348,8 @@ impl CommitManager {
         turn.state.group.released.take_if(|_| commit.ends_release);
     }
 
-    /// Logs the first of consecutive errors that no retry follows, and reports commits that keep failing. If auto-commit cannot recover
-    /// from the error, the next poll returns it.
+    /// Logs the first of consecutive errors that no retry follows, and reports commits that keep
+    /// failing. If auto-commit cannot recover from the error, the next poll returns it.
     fn note_error(
         &mut self,
         error: &Error,
@@ -318,7 +358,8 @@ impl CommitManager {
         turn: &mut ConsumerTurn<'_>,
     ) {
         let before = self.last_error.replace((error.clone(), recovery));
-        if recovery != CommitRecovery::Retry && before.is_none_or(|(_, before)| before != recovery) {
+        if recovery != CommitRecovery::Retry && before.is_none_or(|(_, before)| before != recovery)
+        {
             tracing::warn!(group = self.config.group_id, %error, "a commit failed");
             if commit.calls.is_empty() && recovery == CommitRecovery::None {
                 self.channel.fail(error.clone());
@@ -332,27 +373,37 @@ impl CommitManager {
         }
     }
 
-    fn handle_refusal(&mut self, commit: CommitInFlight, mut code: ErrorCode, turn: &mut ConsumerTurn<'_>) {
+    fn handle_refusal(
+        &mut self,
+        commit: CommitInFlight,
+        mut code: ErrorCode,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
         turn.client.note_coordinator_error(&self.config.coordinator(), code);
         let group = &mut turn.state.group;
         let is_current = commit.member == group.member;
-        let is_member = group.member.has_generation() && commit.member.member_id == group.member.member_id;
-        // During a rebalance, the coordinator ends the old generation before the member learns the new one. A commit that is rejected in
-        // this window does not mean that the member has lost its partitions.
+        let is_member =
+            group.member.has_generation() && commit.member.member_id == group.member.member_id;
+        // During a rebalance, the coordinator ends the old generation before the member learns the
+        // new one. A commit that is rejected in this window does not mean that the member has lost
+        // its partitions.
         let is_overtaken = is_member && (commit.was_joining || group.is_joining || !is_current);
         match code {
             ErrorCode::ILLEGAL_GENERATION | ErrorCode::REBALANCE_IN_PROGRESS if is_overtaken => {
                 code = ErrorCode::REBALANCE_IN_PROGRESS;
             }
-            _ if is_current && !code.is_retriable() && code != ErrorCode::GROUP_AUTHORIZATION_FAILED => {
+            _ if is_current
+                && !code.is_retriable()
+                && code != ErrorCode::GROUP_AUTHORIZATION_FAILED =>
+            {
                 group.commit_refusal = Some(code);
             }
             _ => {}
         }
-        let gets_new_epoch =
-            code == ErrorCode::STALE_MEMBER_EPOCH && self.config.protocol == GroupProtocol::Consumer;
-        let is_retriable =
-            code.is_retriable() || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
+        let gets_new_epoch = code == ErrorCode::STALE_MEMBER_EPOCH
+            && self.config.protocol == GroupProtocol::Consumer;
+        let is_retriable = code.is_retriable()
+            || gets_new_epoch && is_member && (group.is_revoking || self.is_closing);
         let recovery = match code {
             _ if is_retriable => CommitRecovery::Retry,
             ErrorCode::GROUP_AUTHORIZATION_FAILED => CommitRecovery::None,
@@ -370,7 +421,8 @@ impl CommitManager {
     ) {
         self.note_error(error, recovery, &commit, turn);
         let is_retriable = recovery == CommitRecovery::Retry;
-        let failed = commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
+        let failed =
+            commit.calls.extract_if(.., |call| !is_retriable || call.mode == CommitMode::Async);
         failed.for_each(|mut call| call.slot.fail(error.clone()));
         commit.calls.into_iter().rev().for_each(|call| self.calls.push_front(call));
         if is_retriable {
@@ -426,7 +478,8 @@ impl RequestManager<ConsumerState> for CommitManager {
             None if turn.now < send_at => send_at,
             None => self.auto_commit_at,
         };
-        let poll_at = if turn.now < self.leave_at { commit_at.min(self.leave_at) } else { commit_at };
+        let poll_at =
+            if turn.now < self.leave_at { commit_at.min(self.leave_at) } else { commit_at };
         let poll_at = poll_at.min(self.schedule_renewal(turn));
         self.calls.front().map_or(poll_at, |call| call.deadline.min(poll_at))
     }
@@ -438,8 +491,11 @@ impl RequestManager<ConsumerState> for CommitManager {
         let results = match turn.client.decode::<OffsetCommitRequest>(&completion, turn.now) {
             Ok(response) => BTreeMap::from_iter(commit_results(response, &commit.topic_ids)),
             Err(failure) => {
-                let recovery =
-                    if is_temporary(&failure) { CommitRecovery::Retry } else { CommitRecovery::None };
+                let recovery = if is_temporary(&failure) {
+                    CommitRecovery::Retry
+                } else {
+                    CommitRecovery::None
+                };
                 let error = Error::from_failure(failure, turn.client.metadata.cluster());
                 return self.fail(commit, &error, recovery, turn);
             }
@@ -450,7 +506,8 @@ impl RequestManager<ConsumerState> for CommitManager {
         }
     }
 
-    /// Waits for the application's commits, and then commits the handled offsets. A member waits only until `leave_at`.
+    /// Waits for the application's commits, and then commits the handled offsets. A member waits
+    /// only until `leave_at`.
     fn close(&mut self, turn: &mut ConsumerTurn<'_>) -> bool {
         if !std::mem::replace(&mut self.is_closing, true) {
             if self.config.auto_commit {
@@ -472,8 +529,9 @@ impl RequestManager<ConsumerState> for CommitManager {
             turn.state.group.abandoned_commit = turn.client.asked_node(commit.token);
         }
 
-        let is_done =
-            self.in_flight.is_none() && self.calls.is_empty() && self.auto_commit_at == Instant::FAR_FUTURE;
+        let is_done = self.in_flight.is_none()
+            && self.calls.is_empty()
+            && self.auto_commit_at == Instant::FAR_FUTURE;
         is_done || must_leave || turn.state.group.abandoned_commit.is_some()
     }
 }
@@ -491,7 +549,8 @@ fn member_commit_request(
     member: &GroupMetadata,
     protocol: GroupProtocol,
 ) -> Versioned<OffsetCommitRequest> {
-    let mut request = OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
+    let mut request =
+        OffsetCommitRequest { group_id: member.group_id.to_string(), ..Default::default() };
     let mut first_version = 0;
     if member.has_generation() {
         request.generation_id_or_member_epoch = member.generation;
@@ -527,14 +586,16 @@ pub type CommitErrors = BTreeMap<TopicPartition, Error>;
 /// The offsets to commit.
 #[derive(Clone, Debug)]
 pub enum CommitScope {
-    /// All records that polls have returned. If the application stores offsets or uses partition readers, only the handled records are
-    /// included.
+    /// All records that polls have returned. If the application stores offsets or uses partition
+    /// readers, only the handled records are included.
     All,
-    /// All records of this partition that polls have returned. If the application stores offsets, only the handled records are included.
+    /// All records of this partition that polls have returned. If the application stores offsets,
+    /// only the handled records are included.
     Partition(TopicPartition),
     /// These offsets.
     Offsets(OffsetsByPartition),
-    /// The offsets after these records. The commit fails for a record of an earlier assignment or of a deleted topic.
+    /// The offsets after these records. The commit fails for a record of an earlier assignment or
+    /// of a deleted topic.
     Records(RecordOffsets),
 }
 
@@ -547,12 +608,14 @@ pub enum CommitMode {
     Async,
 }
 
-/// Offsets to commit, with the ids of the topics that they were read from. An unknown id is [`Uuid::ZERO`].
+/// Offsets to commit, with the ids of the topics that they were read from. An unknown id is
+/// [`Uuid::ZERO`].
 pub(super) type OffsetsToCommit = BTreeMap<TopicPartition, (OffsetAndMetadata, Uuid)>;
 
 pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -> OffsetsToCommit {
-    let entry =
-        |(partition, position, topic_id)| (partition, (OffsetAndMetadata::of_position(position), topic_id));
+    let entry = |(partition, position, topic_id)| {
+        (partition, (OffsetAndMetadata::of_position(position), topic_id))
+    };
     positions.into_iter().map(entry).collect()
 }
 
@@ -560,11 +623,13 @@ pub(super) fn to_commit(positions: Vec<(TopicPartition, FetchPosition, Uuid)>) -
 #[derive(Debug)]
 pub(super) struct CommitCall {
     pub(super) offsets: OffsetsToCommit,
-    /// The partitions that were removed from `offsets`, because the member does not own them or their topic was recreated.
+    /// The partitions that were removed from `offsets`, because the member does not own them or
+    /// their topic was recreated.
     pub(super) refused: CommitErrors,
     /// The id of the last assignment or seek before the call.
     pub(super) last_id: FetchId,
-    /// Whether the consumer has a subscription. It must then have owned the partitions without interruption since `last_id`.
+    /// Whether the consumer has a subscription. It must then have owned the partitions without
+    /// interruption since `last_id`.
     pub(super) is_subscribed: bool,
     pub(super) mode: CommitMode,
     pub(super) called_at: Instant,
@@ -593,19 +658,26 @@ impl CommitCall {
     }
 
     fn refuse_recreated(&mut self, is_recreated: impl Fn(&TopicPartition, Uuid) -> bool) {
-        for (partition, _) in self.offsets.extract_if(.., |partition, (_, id)| is_recreated(partition, *id)) {
+        for (partition, _) in
+            self.offsets.extract_if(.., |partition, (_, id)| is_recreated(partition, *id))
+        {
             let error = errors::commit_of_deleted_topic(&partition);
             self.refused.insert(partition, error);
         }
     }
 
-    /// Ends the call with the coordinator's errors for the partitions that were sent, and with those of the refused ones.
+    /// Ends the call with the coordinator's errors for the partitions that were sent, and with
+    /// those of the refused ones.
     fn complete(&mut self, error_of: impl Fn(&TopicPartition) -> Option<Error>) {
-        let rejected =
-            self.offsets.keys().filter_map(|partition| Some((partition.clone(), error_of(partition)?)));
+        let rejected = self
+            .offsets
+            .keys()
+            .filter_map(|partition| Some((partition.clone(), error_of(partition)?)));
         let mut failed = rejected.chain(std::mem::take(&mut self.refused));
         match &mut self.slot {
-            CommitSlot::Single(slot) => slot.complete(failed.next().map_or(Ok(()), |(_, error)| Err(error))),
+            CommitSlot::Single(slot) => {
+                slot.complete(failed.next().map_or(Ok(()), |(_, error)| Err(error)))
+            }
             CommitSlot::PerPartition(slot) => slot.complete(Ok(failed.collect())),
         }
     }
@@ -614,8 +686,8 @@ impl CommitCall {
 /// The form in which the caller of a commit gets its result.
 #[derive(Debug)]
 pub(super) enum CommitSlot {
-    /// The first error. The caller could not tell which offsets were committed, so a partition that the member does not own fails the call
-    /// before anything is sent.
+    /// The first error. The caller could not tell which offsets were committed, so a partition that
+    /// the member does not own fails the call before anything is sent.
     Single(Slot<()>),
     /// An error for each partition that has failed. The other partitions are committed.
     PerPartition(Slot<CommitErrors>),

@@ -1,7 +1,7 @@
 //! [`ConsumerMembership`]: makes the consumer a member of its group, with the protocol of KIP-848.
 //!
-//! The coordinator assigns the partitions. The member sends only heartbeats. Kafka: `ConsumerMembershipManager`,
-//! `ConsumerHeartbeatRequestManager`.
+//! The coordinator assigns the partitions. The member sends only heartbeats. Kafka:
+//! `ConsumerMembershipManager`, `ConsumerHeartbeatRequestManager`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,11 +41,12 @@ const EPOCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long TCP may still deliver a heartbeat after its connection was closed.
 const LATE_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// How often a heartbeat has all fields. This repairs the assignment if the coordinator has lost part of its log, and now has a different
-/// assignment for the member's epoch.
+/// How often a heartbeat has all fields. This repairs the assignment if the coordinator has lost
+/// part of its log, and now has a different assignment for the member's epoch.
 const FULL_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// After this many heartbeats that were denied because of a topic, the membership ends with that error.
+/// After this many heartbeats that were denied because of a topic, the membership ends with that
+/// error.
 const DENIED_HEARTBEATS_MAX: u32 = 6;
 
 /// The fields that the next heartbeat must contain.
@@ -57,7 +58,8 @@ struct UnsentFields {
 }
 
 impl UnsentFields {
-    /// The coordinator answers a heartbeat with all fields with the whole assignment, so that a lost response does no harm.
+    /// The coordinator answers a heartbeat with all fields with the whole assignment, so that a
+    /// lost response does no harm.
     const ALL: Self = Self { settings: true, subscription: true, partitions: true };
 }
 
@@ -69,13 +71,13 @@ pub(super) struct ConsumerMembership {
     member_id: String,
     reconciliation: Reconciliation,
     unsent: UnsentFields,
-    /// Whether the coordinator may have a subscription pattern for this member. Omitting the field does not remove it; only sending an
-    /// empty pattern does.
+    /// Whether the coordinator may have a subscription pattern for this member. Omitting the field
+    /// does not remove it; only sending an empty pattern does.
     has_sent_regex: bool,
     heartbeat: Option<RequestToken>,
     heartbeat_at: Instant,
-    /// Until this time, heartbeats have all fields. A heartbeat that timed out may still reach the coordinator, and its lost response may
-    /// be the only one that carries a new assignment.
+    /// Until this time, heartbeats have all fields. A heartbeat that timed out may still reach the
+    /// coordinator, and its lost response may be the only one that carries a new assignment.
     sends_all_until: Instant,
     sent_all_at: Instant,
 }
@@ -97,7 +99,8 @@ impl ConsumerMembership {
 
     /// Joins as a new member, with epoch 0.
     fn join(&mut self, turn: &mut ConsumerTurn<'_>) {
-        // Cancel the pending request to leave. If it were retried, it would end the new membership, which uses the same member id.
+        // Cancel the pending request to leave. If it were retried, it would end the new membership,
+        // which uses the same member id.
         if let Some(leaving) = self.lifecycle.leaving.take() {
             turn.client.cancel(leaving);
         }
@@ -131,7 +134,8 @@ impl ConsumerMembership {
         }
     }
 
-    /// Sends a heartbeat if one is due, or if a field has changed. Returns when the next one is due.
+    /// Sends a heartbeat if one is due, or if a field has changed. Returns when the next one is
+    /// due.
     fn send_heartbeat(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         let MemberLifecycle { config, topics, retry, coordinator, session, .. } = &self.lifecycle;
         if self.heartbeat.is_some() {
@@ -143,7 +147,8 @@ impl ConsumerMembership {
             return due_at;
         }
         let mut request = self.request(turn.state.group.member.generation);
-        if turn.now < self.sends_all_until || turn.now >= self.sent_all_at + FULL_HEARTBEAT_INTERVAL {
+        if turn.now < self.sends_all_until || turn.now >= self.sent_all_at + FULL_HEARTBEAT_INTERVAL
+        {
             self.unsent = UnsentFields::ALL;
         }
         let unsent = std::mem::take(&mut self.unsent);
@@ -170,7 +175,11 @@ impl ConsumerMembership {
         Instant::FAR_FUTURE
     }
 
-    fn handle_heartbeat(&mut self, response: ConsumerGroupHeartbeatResponse, turn: &mut ConsumerTurn<'_>) {
+    fn handle_heartbeat(
+        &mut self,
+        response: ConsumerGroupHeartbeatResponse,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
         let is_joining = turn.state.group.member.generation == JOINING;
         if !response.error_code.is_stale_coordinator() {
             self.lifecycle.session.stop_timeout();
@@ -179,28 +188,34 @@ impl ConsumerMembership {
             ErrorCode::NONE => {
                 self.lifecycle.retry.reset();
                 turn.state.group.member.generation = response.member_epoch;
-                let interval =
-                    Duration::from_millis(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1));
+                let interval = Duration::from_millis(
+                    u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1),
+                );
                 self.heartbeat_at = turn.now + interval;
                 self.lifecycle.session.set_heartbeat_interval(interval);
                 self.lifecycle.session.note_heartbeat_accepted();
                 if let Some(assignment) = response.assignment {
                     let reported = self.reconciliation.reported();
                     self.reconciliation.set_target(assignment);
-                    // The coordinator may withdraw a partition that the member had reported but not taken yet. No revocation will run for
-                    // it, but the coordinator is waiting for its release, so send the list of partitions again.
+                    // The coordinator may withdraw a partition that the member had reported but not
+                    // taken yet. No revocation will run for it, but the coordinator is waiting for
+                    // its release, so send the list of partitions again.
                     self.unsent.partitions |=
                         reported.difference(&self.reconciliation.reported()).next().is_some();
                 }
             }
-            // These codes mean that the membership is lost. In response to a join, they are real errors instead, for example because the
-            // group uses another protocol.
+            // These codes mean that the membership is lost. In response to a join, they are real
+            // errors instead, for example because the group uses another protocol.
             code @ (ErrorCode::FENCED_MEMBER_EPOCH
             | ErrorCode::UNKNOWN_MEMBER_ID
             | ErrorCode::GROUP_ID_NOT_FOUND)
                 if !is_joining =>
             {
-                turn.client.warnings().note_lost_membership(&self.lifecycle.config.group_id, code, turn.now);
+                turn.client.warnings().note_lost_membership(
+                    &self.lifecycle.config.group_id,
+                    code,
+                    turn.now,
+                );
                 self.join(turn);
                 self.lifecycle.owned.lose(turn);
             }
@@ -209,7 +224,8 @@ impl ConsumerMembership {
                 turn.client.note_coordinator_error(&self.lifecycle.coordinator, code);
                 self.repeat_heartbeat(code.is_stale_coordinator(), turn);
             }
-            // One topic makes the whole heartbeat fail. The metadata shows which one, and the next heartbeat leaves it out.
+            // One topic makes the whole heartbeat fail. The metadata shows which one, and the next
+            // heartbeat leaves it out.
             code @ ErrorCode::TOPIC_AUTHORIZATION_FAILED
                 if self.lifecycle.retry.failures < DENIED_HEARTBEATS_MAX =>
             {
@@ -217,7 +233,8 @@ impl ConsumerMembership {
                 self.repeat_heartbeat(false, turn);
             }
             code => {
-                self.lifecycle.fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn);
+                self.lifecycle
+                    .fail(self.lifecycle.refusal(code, response.error_message.as_deref()), turn);
             }
         }
     }
@@ -235,13 +252,16 @@ impl ConsumerMembership {
 impl RequestManager<ConsumerState> for ConsumerMembership {
     fn poll(&mut self, turn: &mut ConsumerTurn<'_>) -> Instant {
         self.lifecycle.begin_turn(turn);
-        self.unsent.subscription |= self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
+        self.unsent.subscription |=
+            self.lifecycle.topics.update(&mut turn.client.metadata, turn.now);
         self.lifecycle.topics.touch(&mut turn.client.metadata, turn.now);
-        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at once (behaviour field_36).
+        // Only the response to a heartbeat shows whether the member is fenced, so one is sent at
+        // once (behaviour field_36).
         if turn.state.group.commit_refusal.take().is_some() {
             self.heartbeat_at = turn.now;
         }
-        // The member keeps its epoch. If the coordinator still has the member, it sends the assignment again.
+        // The member keeps its epoch. If the coordinator still has the member, it sends the
+        // assignment again.
         if self.lifecycle.take_session_timeout(turn.now) {
             (self.reconciliation, self.unsent) = (Reconciliation::default(), UnsentFields::ALL);
             self.lifecycle.owned.lose(turn);
@@ -267,8 +287,12 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
                 }
             }
         };
-        let heartbeat_at = if sends_heartbeats { self.send_heartbeat(turn) } else { Instant::FAR_FUTURE };
-        self.lifecycle.end_turn(turn).min(heartbeat_at).min(self.reconciliation.next_timeout(turn.now))
+        let heartbeat_at =
+            if sends_heartbeats { self.send_heartbeat(turn) } else { Instant::FAR_FUTURE };
+        self.lifecycle
+            .end_turn(turn)
+            .min(heartbeat_at)
+            .min(self.reconciliation.next_timeout(turn.now))
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
@@ -306,7 +330,8 @@ impl RequestManager<ConsumerState> for ConsumerMembership {
 /// The pause before partitions whose `assigned` callback has failed are assigned again.
 const CALLBACK_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Partitions with the ids of their topics. The partitions of a recreated topic count as different partitions.
+/// Partitions with the ids of their topics. The partitions of a recreated topic count as different
+/// partitions.
 type IdentifiedPartitions = BTreeSet<(Uuid, TopicPartition)>;
 
 /// The assignment that the coordinator wants, and the one that the member has.
@@ -316,7 +341,8 @@ struct Reconciliation {
     target: Option<Assignment>,
     /// The metadata version with which `target` was last compared.
     compared_in: Option<u64>,
-    /// A topic of `target` that the last comparison did not find in the metadata, and since when there has been such a topic.
+    /// A topic of `target` that the last comparison did not find in the metadata, and since when
+    /// there has been such a topic.
     unknown_topic: Option<(Uuid, Instant)>,
     /// The partitions after the change in progress.
     applying: Option<IdentifiedPartitions>,
@@ -333,13 +359,16 @@ impl Reconciliation {
         (self.target, self.compared_in) = (Some(assignment), None);
     }
 
-    /// Begins the next change, if one is needed. Returns the partitions to revoke, and those to add.
+    /// Begins the next change, if one is needed. Returns the partitions to revoke, and those to
+    /// add.
     fn begin(
         &mut self,
         metadata: &mut Metadata,
         now: Instant,
     ) -> Option<(BTreeSet<TopicPartition>, AddedPartitions)> {
-        if now < self.retry_at || self.compared_in.replace(metadata.version()) == Some(metadata.version()) {
+        if now < self.retry_at
+            || self.compared_in.replace(metadata.version()) == Some(metadata.version())
+        {
             return None;
         }
         let applied = &self.applied;
@@ -350,21 +379,26 @@ impl Reconciliation {
         let unknown_since = self.unknown_topic.take().map_or(now, |(_, since)| since);
         for topic in &self.target.as_ref()?.topic_partitions {
             let id = topic.topic_id;
-            let Some(name) = names.get(&id).copied().or(metadata.cluster().topic_name(id)).cloned() else {
+            let Some(name) = names.get(&id).copied().or(metadata.cluster().topic_name(id)).cloned()
+            else {
                 metadata.request_update(RefreshReason::Missing);
                 is_complete = false;
                 self.unknown_topic = Some((id, unknown_since));
                 continue;
             };
             wanted.extend(
-                topic.partitions.iter().map(|index| (id, TopicPartition::new(Arc::clone(&name), *index))),
+                topic
+                    .partitions
+                    .iter()
+                    .map(|index| (id, TopicPartition::new(Arc::clone(&name), *index))),
             );
         }
         if wanted == *applied && !(is_complete && self.is_acknowledgement_due) {
             return None;
         }
         let revoked = applied.difference(&wanted).map(|(_, partition)| partition.clone()).collect();
-        let added = wanted.difference(applied).map(|(id, partition)| (partition.clone(), *id)).collect();
+        let added =
+            wanted.difference(applied).map(|(id, partition)| (partition.clone(), *id)).collect();
         (self.applying, self.is_acknowledgement_due) = (Some(wanted), false);
         Some((revoked, added))
     }
@@ -376,7 +410,8 @@ impl Reconciliation {
         turn.client.warnings().note_failing(Activity::Metadata, subject, cause, since, turn.now);
     }
 
-    /// Completes the change in progress, after which the member has `owned`. Returns false if there was none.
+    /// Completes the change in progress, after which the member has `owned`. Returns false if there
+    /// was none.
     fn complete(&mut self, owned: &BTreeSet<TopicPartition>, now: Instant) -> bool {
         let Some(mut applied) = self.applying.take() else { return false };
         if applied.len() > owned.len() {
@@ -387,17 +422,23 @@ impl Reconciliation {
         true
     }
 
-    /// Returns all partitions that the member has, or may take before the coordinator receives a heartbeat that is submitted now.
-    /// The coordinator may give any other partition to another member (behaviour consumer_55).
+    /// Returns all partitions that the member has, or may take before the coordinator receives a
+    /// heartbeat that is submitted now. The coordinator may give any other partition to another
+    /// member (behaviour consumer_55).
     fn reported(&self) -> BTreeSet<(Uuid, i32)> {
-        // Suppose that the member is offered partition 3, but must wait for the metadata of its topic. It sends a heartbeat, the metadata
-        // arrives, and it starts to read. Meanwhile the coordinator has decided to move partition 3 again. If the heartbeat listed only the
-        // partitions that the member held when it was built, the coordinator would take it as proof that 3 is released, and the partition
-        // would have two owners.
+        // Suppose that the member is offered partition 3, but must wait for the metadata of its
+        // topic. It sends a heartbeat, the metadata arrives, and it starts to read. Meanwhile the
+        // coordinator has decided to move partition 3 again. If the heartbeat listed only the
+        // partitions that the member held when it was built, the coordinator would take it as proof
+        // that 3 is released, and the partition would have two owners.
         let held = self.applied.iter().chain(self.applying.iter().flatten());
         let offered = self.target.iter().flat_map(|target| &target.topic_partitions);
         held.map(|(id, partition)| (*id, partition.partition))
-            .chain(offered.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))))
+            .chain(
+                offered.flat_map(|topic| {
+                    topic.partitions.iter().map(|index| (topic.topic_id, *index))
+                }),
+            )
             .collect()
     }
 
@@ -407,7 +448,10 @@ impl Reconciliation {
         for (id, partition) in self.reported() {
             topics.entry(id).or_default().push(partition);
         }
-        topics.into_iter().map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions }).collect()
+        topics
+            .into_iter()
+            .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
+            .collect()
     }
 
     fn next_timeout(&self, now: Instant) -> Instant {

@@ -1,4 +1,5 @@
-//! The messages that members exchange through the coordinator, which does not interpret them (Kafka: `ConsumerProtocol`).
+//! The messages that members exchange through the coordinator, which does not interpret them
+//! (Kafka: `ConsumerProtocol`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +14,8 @@ use milena_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message};
 use super::{Assignor, GroupMember};
 use crate::cluster::TopicPartition;
 
-/// The maximum number of topics and partitions in the message of a member. It limits the memory, because the size in bytes alone would
-/// allow far more.
+/// The maximum number of topics and partitions in the message of a member. It limits the memory,
+/// because the size in bytes alone would allow far more.
 const ELEMENTS_MAX: usize = 1_000_000;
 
 /// An unknown generation.
@@ -27,7 +28,8 @@ fn encode(message: &impl Message, version: i16) -> Result<Bytes, EncodeError> {
     Ok(encoder.finish().concat().into())
 }
 
-/// Decodes a message after its version. Newer versions are supported too, because they only add fields.
+/// Decodes a message after its version. Newer versions are supported too, because they only add
+/// fields.
 fn decode<M: Message>(bytes: &Bytes) -> Result<M, DecodeError> {
     let mut decoder = Decoder::new(bytes.clone());
     decoder.limit_elements(ELEMENTS_MAX);
@@ -66,9 +68,12 @@ pub fn encode_subscription(member: &GroupMember, assignor: Assignor) -> Result<B
     encode(&subscription, ConsumerProtocolSubscription::VERSIONS.max)
 }
 
-/// Encodes the owned partitions for the sticky assignors. These assignors predate the protocol's fields for owned partitions, and a Java
-/// group leader reads only the user data.
-fn encode_user_data(member: &GroupMember, assignor: Assignor) -> Result<Option<Bytes>, EncodeError> {
+/// Encodes the owned partitions for the sticky assignors. These assignors predate the protocol's
+/// fields for owned partitions, and a Java group leader reads only the user data.
+fn encode_user_data(
+    member: &GroupMember,
+    assignor: Assignor,
+) -> Result<Option<Bytes>, EncodeError> {
     let Some(generation) = member.generation else { return Ok(None) };
     let mut encoder = Encoder::new();
     match assignor {
@@ -108,24 +113,29 @@ pub fn decode_subscription(
     let mut owned = Vec::new();
     for topic in subscription.owned_partitions {
         let name: Arc<str> = topic.topic.into();
-        owned.extend(topic.partitions.into_iter().map(|id| TopicPartition::new(Arc::clone(&name), id)));
+        owned.extend(
+            topic.partitions.into_iter().map(|id| TopicPartition::new(Arc::clone(&name), id)),
+        );
     }
     let mut member = GroupMember {
         id,
         instance_id,
         topics: subscription.topics.into_iter().map(Arc::from).collect(),
         owned,
-        generation: Some(subscription.generation_id).filter(|generation| *generation != NO_GENERATION),
+        generation: Some(subscription.generation_id)
+            .filter(|generation| *generation != NO_GENERATION),
         rack: subscription.rack_id,
     };
     match (assignor, subscription.user_data) {
-        // A member that has released its partitions sends the previous ones here. As in Kafka, invalid data is ignored.
+        // A member that has released its partitions sends the previous ones here. As in Kafka,
+        // invalid data is ignored.
         (Assignor::Sticky, user_data) => {
             let had = user_data.and_then(|user_data| decode_sticky(user_data).ok());
             (member.owned, member.generation) = had.unwrap_or_default();
         }
         (Assignor::CooperativeSticky, Some(user_data)) if member.generation.is_none() => {
-            let generation = Decoder::new(user_data).i32("CooperativeStickyAssignor.generation").ok();
+            let generation =
+                Decoder::new(user_data).i32("CooperativeStickyAssignor.generation").ok();
             member.generation = generation.filter(|generation| *generation != NO_GENERATION);
         }
         _ => {}
@@ -133,7 +143,8 @@ pub fn decode_subscription(
     Ok(member)
 }
 
-/// Decodes the previous partitions and their generation. The oldest clients do not send the generation.
+/// Decodes the previous partitions and their generation. The oldest clients do not send the
+/// generation.
 fn decode_sticky(user_data: Bytes) -> Result<(Vec<TopicPartition>, Option<i32>), DecodeError> {
     let mut decoder = Decoder::new(user_data);
     decoder.limit_elements(ELEMENTS_MAX);
@@ -176,7 +187,9 @@ pub fn decode_assignment(assignment: &Bytes) -> Result<Vec<TopicPartition>, Deco
     let mut partitions = Vec::new();
     for topic in assignment.assigned_partitions {
         let name: Arc<str> = topic.topic.into();
-        partitions.extend(topic.partitions.into_iter().map(|id| TopicPartition::new(Arc::clone(&name), id)));
+        partitions.extend(
+            topic.partitions.into_iter().map(|id| TopicPartition::new(Arc::clone(&name), id)),
+        );
     }
     Ok(partitions)
 }

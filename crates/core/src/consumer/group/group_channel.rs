@@ -21,12 +21,13 @@ const ERRORS_MAX: usize = 100;
 /// [`GroupHandle::complete_rebalance_event`](super::GroupHandle::complete_rebalance_event).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RebalanceEvent {
-    /// The partitions are revoked, and move to other members when the callback has ended. Commits still work.
+    /// The partitions are revoked, and move to other members when the callback has ended. Commits
+    /// still work.
     Revoked(Vec<TopicPartition>),
     /// The partitions may already belong to other members. Commits fail.
     Lost(Vec<TopicPartition>),
-    /// The partitions were added to this member. Every rebalance ends with this event, even if there are no
-    /// new partitions.
+    /// The partitions were added to this member. Every rebalance ends with this event, even if
+    /// there are no new partitions.
     Assigned(Vec<TopicPartition>),
 }
 
@@ -54,8 +55,8 @@ pub enum GroupMembershipOperation {
     RemainInGroup,
 }
 
-/// The state of a stream's poll. The stream is not told when the application stops waiting for it, so the driver wakes it regularly to find
-/// out whether the application is still polling.
+/// The state of a stream's poll. The stream is not told when the application stops waiting for it,
+/// so the driver wakes it regularly to find out whether the application is still polling.
 #[derive(Debug)]
 pub(super) enum StreamPoll {
     Waiting(Waker),
@@ -98,8 +99,9 @@ pub(super) struct WantedSubscription {
     pub(super) is_new: bool,
     /// Whether the member must release its partitions and leave before it follows `selection`.
     ///
-    /// The driver sees only the latest selection. Without this, `unsubscribe` and `subscribe` in quick succession would cancel out, and a
-    /// program that wants to return to its last commit would instead skip the record on which it failed.
+    /// The driver sees only the latest selection. Without this, `unsubscribe` and `subscribe` in
+    /// quick succession would cancel out, and a program that wants to return to its last commit
+    /// would instead skip the record on which it failed.
     pub(super) must_leave: bool,
     pub(super) on_leave: GroupMembershipOperation,
 }
@@ -114,22 +116,26 @@ pub(super) struct ChannelState {
     pub(super) is_closed: bool,
     /// The deadline of the first close.
     pub(super) close_at: Option<Instant>,
-    /// Whether the close leaves the group at once, because the application has made its last commits itself.
+    /// Whether the close leaves the group at once, because the application has made its last
+    /// commits itself.
     pub(super) skips_last_commit: bool,
     /// None while one reader reads all partitions.
     pub(super) readers: Option<PartitionReaders>,
     /// Whether the consumer is, or tries to become, a member.
     pub(super) is_member: bool,
-    /// Whether the consumer has ever been a member. Other members may then own the partitions that it does not have.
+    /// Whether the consumer has ever been a member. Other members may then own the partitions that
+    /// it does not have.
     pub(super) has_been_member: bool,
     /// Whether the next transaction must commit the unchanged offsets too.
     pub(super) is_renewal_due: bool,
     pub(super) member: GroupMetadata,
-    /// Events for the application, in order. The rebalance continues when the application has completed them.
+    /// Events for the application, in order. The rebalance continues when the application has
+    /// completed them.
     pub(super) events: VecDeque<RebalanceEvent>,
     /// Whether the callback of the last completed event has returned an error.
     pub(super) has_callback_failed: bool,
-    /// Partitions whose `revoked` callback has returned, until they are removed. Later commits leave them out.
+    /// Partitions whose `revoked` callback has returned, until they are removed. Later commits
+    /// leave them out.
     pub(super) released: BTreeSet<TopicPartition>,
     errors: VecDeque<Error>,
     pub(super) waker: Option<Waker>,
@@ -138,7 +144,8 @@ pub(super) struct ChannelState {
 }
 
 impl ChannelState {
-    /// Takes the next error, so that it is returned once. A fenced member gets its error from every poll.
+    /// Takes the next error, so that it is returned once. A fenced member gets its error from every
+    /// poll.
     pub(super) fn take_error(&mut self) -> Option<Error> {
         self.errors.pop_front_if(|error| !error.is_fatal()).or_else(|| self.errors.front().cloned())
     }
@@ -153,14 +160,15 @@ impl ChannelState {
     }
 }
 
-/// The state that the application and the driver of a member share. Lock order: this lock first, then that of the
-/// [`FetchBuffer`].
+/// The state that the application and the driver of a member share. Lock order: this lock first,
+/// then that of the [`FetchBuffer`].
 #[derive(Debug)]
 pub(super) struct GroupChannel {
     state: Mutex<ChannelState>,
     buffer: Arc<FetchBuffer>,
-    /// The time at which the application's permission to read records expires, because the session may have ended by then. The driver
-    /// extends it in every turn, so it expires when the process is frozen.
+    /// The time at which the application's permission to read records expires, because the session
+    /// may have ended by then. The driver extends it in every turn, so it expires when the process
+    /// is frozen.
     readable_until: AtomicU64,
     /// Notified when a partition reader is no longer allowed to read or to commit.
     pub(super) reader_rights: Event,
@@ -232,13 +240,15 @@ impl GroupChannel {
     /// Hides the fetched records of topics that the application no longer subscribes to.
     pub(super) fn hide_unsubscribed(&self) {
         let state = self.lock();
-        let (selection, version) = (state.subscription.selection.clone(), state.subscription.version);
+        let (selection, version) =
+            (state.subscription.selection.clone(), state.subscription.version);
         drop(state);
         let has_returned = self.buffer.select(version, |topic| {
             selection.as_ref().is_some_and(|selection| selection.may_contain(topic))
         });
         if has_returned {
-            // As after an empty subscription, the next poll must not declare the records of the last one as handled.
+            // As after an empty subscription, the next poll must not declare the records of the
+            // last one as handled.
             self.buffer.take_back_last_poll();
             self.lock().subscription.must_leave = true;
         }
@@ -258,7 +268,8 @@ impl GroupChannel {
         })
     }
 
-    /// Begins a membership if the application has polled since the last one. If not, its next poll wakes the driver.
+    /// Begins a membership if the application has polled since the last one. If not, its next poll
+    /// wakes the driver.
     pub(super) fn begin_membership(&self) -> bool {
         let mut state = self.lock();
         let has_polled = state.callbacks.running_since().is_none()
@@ -290,10 +301,12 @@ impl GroupChannel {
         }
     }
 
-    /// Returns when the last poll ended, or the running callback began. None while a poll waits. The duration of a callback counts against
-    /// max.poll.interval.ms, even if it runs inside a poll.
+    /// Returns when the last poll ended, or the running callback began. None while a poll waits.
+    /// The duration of a callback counts against max.poll.interval.ms, even if it runs inside a
+    /// poll.
     ///
-    /// A processor always has a poll that waits, even while a handler blocks its thread. So for a processor, this is when its task last ran.
+    /// A processor always has a poll that waits, even while a handler blocks its thread. So for a
+    /// processor, this is when its task last ran.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         if let Some(ran_at) = self.processor.get().and_then(|watch| watch.ran_at()) {
             return Some(ran_at);
@@ -312,7 +325,8 @@ impl GroupChannel {
         waker.wake();
     }
 
-    /// Whether the application may have unhandled records of these partitions. If so, its next poll wakes the driver.
+    /// Whether the application may have unhandled records of these partitions. If so, its next poll
+    /// wakes the driver.
     pub(super) fn is_being_handled(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         let mut state = self.lock();
         if let Some(readers) = &state.readers {
@@ -342,7 +356,8 @@ impl GroupChannel {
 
     /// Starts reading partitions whose `assigned` callback has returned.
     pub(super) fn open(&self, partitions: BTreeSet<TopicPartition>) {
-        // The subscription may have changed while the coordinator made this assignment, so hide the topics that it no longer includes.
+        // The subscription may have changed while the coordinator made this assignment, so hide the
+        // topics that it no longer includes.
         self.hide_unsubscribed();
         self.buffer.open(&partitions);
         self.update(|state| state.readers.as_mut().map(|readers| readers.assign(partitions)));
@@ -370,7 +385,8 @@ impl GroupChannel {
         self.reader_rights.notify(usize::MAX);
     }
 
-    /// Replaces dropped readers whose backoff is over. Returns the time at which the next backoff ends.
+    /// Replaces dropped readers whose backoff is over. Returns the time at which the next backoff
+    /// ends.
     pub(super) fn replace_readers(&self, now: Instant) -> Instant {
         let mut state = self.lock();
         let Some(readers) = &mut state.readers else { return Instant::FAR_FUTURE };
@@ -390,7 +406,8 @@ impl GroupChannel {
     }
 }
 
-/// The first pause before a dropped reader is replaced. The error that ended the reader may occur again at once.
+/// The first pause before a dropped reader is replaced. The error that ended the reader may occur
+/// again at once.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// The longest such pause.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -428,14 +445,21 @@ impl PartitionReaders {
         }
     }
 
-    /// Ends the reading of partitions. Afterwards, their readers may do no more than `right` allows.
-    pub(super) fn revoke(&mut self, partitions: &BTreeSet<TopicPartition>, right: ReaderPermission) {
+    /// Ends the reading of partitions. Afterwards, their readers may do no more than `right`
+    /// allows.
+    pub(super) fn revoke(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        right: ReaderPermission,
+    ) {
         self.delayed.retain(|(_, partition)| !partitions.contains(partition));
         for partition in partitions {
             self.assigned.remove(partition);
             self.waiting.remove(partition);
-            if let Some(reader) =
-                self.readers.get_mut(partition).filter(|reader| **reader != ReaderPermission::Nothing)
+            if let Some(reader) = self
+                .readers
+                .get_mut(partition)
+                .filter(|reader| **reader != ReaderPermission::Nothing)
             {
                 *reader = right;
             }

@@ -30,27 +30,28 @@ settings! {
 
     /// The name of the group.
     "group.id" group_id: String = String::new(), TEXT;
-    /// Whether a member assigns the partitions (`classic`), or the coordinator (`consumer`, KIP-848).
+    /// Whether a member assigns the partitions (`classic`), or the coordinator (`consumer`,
+    /// KIP-848).
     "group.protocol" protocol: GroupProtocol = GroupProtocol::Classic, PROTOCOL;
     /// The coordinator's assignor; only with group.protocol=consumer.
     "group.remote.assignor" remote_assignor: Option<String> = None, OPTIONAL_TEXT;
-    /// Makes the consumer a static member (KIP-345). After a restart within session.timeout.ms, it has the
-    /// same partitions.
+    /// Makes the consumer a static member (KIP-345). After a restart within session.timeout.ms, it
+    /// has the same partitions.
     "group.instance.id" group_instance_id: Option<String> = None, OPTIONAL_TEXT;
-    /// The assignors that this member supports, in order of preference. The coordinator chooses one that all
-    /// members support.
+    /// The assignors that this member supports, in order of preference. The coordinator chooses one
+    /// that all members support.
     "partition.assignment.strategy" assignors: Vec<Assignor> = vec![Assignor::Range, Assignor::CooperativeSticky], ASSIGNORS;
     /// The coordinator removes a member that has sent no heartbeat for this time.
     "session.timeout.ms" session_timeout: Duration = Duration::from_secs(45), millis(0..);
     /// The pause between two heartbeats.
     "heartbeat.interval.ms" heartbeat_interval: Duration = Duration::from_secs(3), millis(0..);
-    /// A member leaves the group if the application does not poll for this time. A rebalance waits for the
-    /// member for the same time.
+    /// A member leaves the group if the application does not poll for this time. A rebalance waits
+    /// for the member for the same time.
     "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis(0..);
     /// Whether the consumer commits handled offsets automatically.
     "enable.auto.commit" auto_commit: bool = true, BOOLEAN;
-    /// Whether a poll marks the records of the previous one as handled. If not, auto-commit and `commit` write only stored offsets. The name
-    /// is librdkafka's.
+    /// Whether a poll marks the records of the previous one as handled. If not, auto-commit and
+    /// `commit` write only stored offsets. The name is librdkafka's.
     "enable.auto.offset.store" auto_offset_store: bool = true, BOOLEAN;
     /// The time between two automatic commits.
     "auto.commit.interval.ms" auto_commit_interval: Duration = Duration::from_secs(5), millis(0..);
@@ -59,7 +60,8 @@ settings! {
 }
 
 const PROTOCOL: Choice<GroupProtocol> =
-    one_of(&[("classic", GroupProtocol::Classic), ("consumer", GroupProtocol::Consumer)]).in_any_case();
+    one_of(&[("classic", GroupProtocol::Classic), ("consumer", GroupProtocol::Consumer)])
+        .in_any_case();
 
 const ASSIGNORS: Custom<Vec<Assignor>> = Custom {
     config_type: ConfigType::List,
@@ -104,14 +106,15 @@ impl GroupConfig {
         Some(self.consumer.rack.clone()).filter(|rack| !rack.is_empty())
     }
 
-    /// Whether members keep their partitions during a rebalance. Only if all configured assignors are cooperative
-    /// (KIP-429).
+    /// Whether members keep their partitions during a rebalance. Only if all configured assignors
+    /// are cooperative (KIP-429).
     pub(super) fn is_cooperative(&self) -> bool {
         self.assignors.iter().all(|assignor| assignor.is_cooperative())
     }
 
-    /// heartbeat.interval.ms, but at most half of max.poll.interval.ms. A rebalance waits only for max.poll.interval.ms, so members with
-    /// less frequent heartbeats would miss it, be removed, and trigger the next rebalance forever.
+    /// heartbeat.interval.ms, but at most half of max.poll.interval.ms. A rebalance waits only for
+    /// max.poll.interval.ms, so members with less frequent heartbeats would miss it, be removed,
+    /// and trigger the next rebalance forever.
     pub(super) fn classic_heartbeat_interval(&self) -> Duration {
         self.heartbeat_interval.min((self.max_poll_interval / 2).max(Duration::from_millis(100)))
     }
@@ -126,12 +129,14 @@ impl GroupConfig {
         } else if self.max_poll_interval.is_zero() || self.heartbeat_interval.is_zero() {
             "`max.poll.interval.ms` and `heartbeat.interval.ms` must be at least 1"
         } else if self.protocol == GroupProtocol::Consumer && self.has_classic_settings() {
-            "`partition.assignment.strategy`, `session.timeout.ms` and `heartbeat.interval.ms` need \
-             `group.protocol=classic`: with `consumer` the broker decides them"
+            "`partition.assignment.strategy`, `session.timeout.ms` and `heartbeat.interval.ms` \
+             need `group.protocol=classic`: with `consumer` the broker decides them"
         } else if self.heartbeat_interval >= self.session_timeout {
-            "`heartbeat.interval.ms` must be less than `session.timeout.ms`; use a third of it or less"
+            "`heartbeat.interval.ms` must be less than `session.timeout.ms`; use a third of it or \
+             less"
         } else if self.protocol == GroupProtocol::Classic && self.remote_assignor.is_some() {
-            "`group.remote.assignor` needs `group.protocol=consumer`: without it members assign the partitions"
+            "`group.remote.assignor` needs `group.protocol=consumer`: without it members assign \
+             the partitions"
         } else {
             return Ok(());
         };

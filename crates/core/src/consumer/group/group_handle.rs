@@ -11,18 +11,21 @@ use super::callback_state::CallbackId;
 use super::classic_membership::ClassicMembership;
 use super::commit_manager::{CommitCall, CommitManager, CommitSlot, OffsetsToCommit, to_commit};
 use super::consumer_membership::ConsumerMembership;
-use super::group_channel::{ChannelState, GroupChannel, PartitionReaders, ReaderPermission, StreamPoll};
+use super::group_channel::{
+    ChannelState, GroupChannel, PartitionReaders, ReaderPermission, StreamPoll,
+};
 use super::offset_fetch_manager::{CommittedCall, OffsetFetchManager};
 use super::{
-    CommitErrors, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation, GroupMetadata,
-    GroupProtocol, MemberState, OffsetsByPartition, RebalanceEvent, RecordOffsets, TopicSelection,
+    CommitErrors, CommitMode, CommitScope, GroupConfig, GroupEvent, GroupMembershipOperation,
+    GroupMetadata, GroupProtocol, MemberState, OffsetsByPartition, RebalanceEvent, RecordOffsets,
+    TopicSelection,
 };
 use crate::client::{CallQueue, Pending};
 use crate::cluster::TopicPartition;
 use crate::consumer::processing::{ProcessorState, ProcessorWatch, StatusReport};
 use crate::consumer::{
-    CommitTrigger, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling, OffsetReset,
-    PartitionOffsets, RecordOrigin, StartAt, errors,
+    CommitTrigger, ConsumerEngine, ConsumerHandle, FetchPosition, FetchedBatches, Handling,
+    OffsetReset, PartitionOffsets, RecordOrigin, StartAt, errors,
 };
 use crate::error::{Error, Result};
 use crate::producer::{ConsumedOffset, TransactionFailure, TransactionOffsets};
@@ -31,7 +34,8 @@ use crate::signal::Signal;
 use crate::sync::EventListener;
 use crate::time::{Instant, WallClock};
 
-/// The fraction of the close timeout that is reserved for the last commit and for leaving the group.
+/// The fraction of the close timeout that is reserved for the last commit and for leaving the
+/// group.
 const CLOSE_RESERVE_SHARE: u32 = 3;
 /// The upper limit of that reserved time.
 const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
@@ -39,7 +43,8 @@ const CLOSE_RESERVE_MAX: Duration = Duration::from_secs(5);
 /// The future result of a commit. Dropping it does not cancel the commit.
 pub type PendingCommit = Pending<()>;
 
-/// The future result of a lookup of committed offsets. It lacks partitions for which the group has committed none.
+/// The future result of a lookup of committed offsets. It lacks partitions for which the group has
+/// committed none.
 pub type PendingCommitted = Pending<OffsetsByPartition>;
 
 /// The application's side of a member of a consumer group; cheap to clone.
@@ -50,12 +55,14 @@ pub struct GroupHandle {
     commits: Arc<CallQueue<CommitCall>>,
     lookups: Arc<CallQueue<CommittedCall>>,
     config: Arc<GroupConfig>,
-    /// The rebalance callback that this handle and its clones belong to. While it runs, only they may commit.
+    /// The rebalance callback that this handle and its clones belong to. While it runs, only they
+    /// may commit.
     callback: Option<CallbackId>,
 }
 
 impl ConsumerEngine {
-    /// Creates the engine of a group member, and the application's handle. `seed` initializes the random numbers.
+    /// Creates the engine of a group member, and the application's handle. `seed` initializes the
+    /// random numbers.
     pub fn new_member(
         config: &GroupConfig,
         clock: WallClock,
@@ -84,7 +91,9 @@ impl ConsumerEngine {
                 .with(OffsetFetchManager::new(&config, new_lookups));
             let engine = match config.protocol {
                 GroupProtocol::Classic => engine.with(ClassicMembership::new(&config, &channel)),
-                GroupProtocol::Consumer => engine.with(ConsumerMembership::new(&config, &channel, seed)),
+                GroupProtocol::Consumer => {
+                    engine.with(ConsumerMembership::new(&config, &channel, seed))
+                }
             };
             let config = Arc::clone(&config);
             (engine, GroupHandle { consumer, channel, commits, lookups, config, callback: None })
@@ -113,7 +122,8 @@ impl GroupHandle {
         self.consumer.client().signal()
     }
 
-    /// Sets the topics to read, together with the other members of the group. The next poll joins the group. `None` leaves the group.
+    /// Sets the topics to read, together with the other members of the group. The next poll joins
+    /// the group. `None` leaves the group.
     pub fn select(&self, selection: Option<TopicSelection>) {
         let mut state = self.channel.lock();
         state.subscription.is_new |= selection.is_some() || state.subscription.selection.is_some();
@@ -126,7 +136,8 @@ impl GroupHandle {
         self.driver().notify();
     }
 
-    /// Replaces the partitions of a consumer that is not a member. With auto-commit, the handled records are committed first.
+    /// Replaces the partitions of a consumer that is not a member. With auto-commit, the handled
+    /// records are committed first.
     pub fn assign(&self, starts: BTreeMap<TopicPartition, StartAt>, now: Instant) {
         if self.config.auto_commit {
             let handled = |_: &ChannelState| {
@@ -137,16 +148,19 @@ impl GroupHandle {
         self.consumer.assign(starts);
     }
 
-    /// Whether the consumer is, or tries to become, a member. It remains a member while it releases its partitions.
+    /// Whether the consumer is, or tries to become, a member. It remains a member while it releases
+    /// its partitions.
     pub fn is_member(&self) -> bool {
         self.channel.lock().is_member
     }
 
-    /// Whether the application has unsubscribed and subscribed again, so that its remaining partitions belong to the old subscription. Only
-    /// the callback that revokes them may still use them.
+    /// Whether the application has unsubscribed and subscribed again, so that its remaining
+    /// partitions belong to the old subscription. Only the callback that revokes them may still use
+    /// them.
     pub fn awaits_new_assignment(&self) -> bool {
         let state = self.channel.lock();
-        let has_subscribed_again = state.subscription.must_leave && state.subscription.selection.is_some();
+        let has_subscribed_again =
+            state.subscription.must_leave && state.subscription.selection.is_some();
         has_subscribed_again && state.callbacks.running_since().is_none()
     }
 
@@ -155,9 +169,11 @@ impl GroupHandle {
         self.channel.lock().member.clone()
     }
 
-    /// Returns the id of the topic that an offset of the application belongs to. Zero if it is not known.
+    /// Returns the id of the topic that an offset of the application belongs to. Zero if it is not
+    /// known.
     pub fn topic_id_of(&self, partition: &TopicPartition, offset: i64) -> Uuid {
-        let topic_id = |offsets: &mut PartitionOffsets| offsets.topic_id_of(offset, RecordOrigin::default());
+        let topic_id =
+            |offsets: &mut PartitionOffsets| offsets.topic_id_of(offset, RecordOrigin::default());
         self.consumer.buffer.with_offsets(partition, topic_id).unwrap_or(Uuid::ZERO)
     }
 
@@ -182,12 +198,14 @@ impl GroupHandle {
         }
     }
 
-    /// Returns how much of its timeout a close may wait for callbacks and readers, before it calls [`close`](Self::close).
+    /// Returns how much of its timeout a close may wait for callbacks and readers, before it calls
+    /// [`close`](Self::close).
     pub fn release_timeout(close_timeout: Duration) -> Duration {
         close_timeout - (close_timeout / CLOSE_RESERVE_SHARE).min(CLOSE_RESERVE_MAX)
     }
 
-    /// Commits the handled offsets, leaves the group, and ends the driver, at `deadline` at the latest.
+    /// Commits the handled offsets, leaves the group, and ends the driver, at `deadline` at the
+    /// latest.
     pub fn close(&self, deadline: Instant) {
         self.channel.lock().close_at.get_or_insert(deadline);
         self.commits.close();
@@ -198,7 +216,8 @@ impl GroupHandle {
         self.consumer.client().begin_close(deadline);
     }
 
-    /// Like [`close`](Self::close), but a member leaves its group at once. The caller must have waited for its last commits.
+    /// Like [`close`](Self::close), but a member leaves its group at once. The caller must have
+    /// waited for its last commits.
     pub fn close_without_commit(&self, deadline: Instant) {
         self.channel.lock().skips_last_commit = true;
         self.close(deadline);
@@ -207,7 +226,8 @@ impl GroupHandle {
 
 /// Polls.
 impl GroupHandle {
-    /// Begins a poll. The records of the previous poll then count as handled. `of` is the partition, if a partition reader polls.
+    /// Begins a poll. The records of the previous poll then count as handled. `of` is the
+    /// partition, if a partition reader polls.
     pub fn begin_poll(&self, of: Option<&TopicPartition>) {
         self.consumer.buffer.mark_handled(of);
         let mut state = self.channel.lock();
@@ -219,7 +239,8 @@ impl GroupHandle {
         }
     }
 
-    /// Marks the returned records as handled, so that a rebalance can continue. Unlike a poll, it does not restart max.poll.interval.ms.
+    /// Marks the returned records as handled, so that a rebalance can continue. Unlike a poll, it
+    /// does not restart max.poll.interval.ms.
     pub fn release_records(&self) {
         self.consumer.buffer.mark_handled(None);
         if self.channel.lock().polls.wakes_driver {
@@ -227,8 +248,8 @@ impl GroupHandle {
         }
     }
 
-    /// Gives up the unhandled records of the last poll, before the consumer gives up its partitions. No commit covers them,
-    /// and a rebalance does not wait for them.
+    /// Gives up the unhandled records of the last poll, before the consumer gives up its
+    /// partitions. No commit covers them, and a rebalance does not wait for them.
     pub fn take_back_last_poll(&self) {
         self.consumer.buffer.take_back_last_poll();
     }
@@ -250,7 +271,8 @@ impl GroupHandle {
         (polls.ended_at, polls.stream) = (now, None);
     }
 
-    /// Notes that a stream waits in the running poll. When its task is woken, it must call this again within max.poll.interval.ms.
+    /// Notes that a stream waits in the running poll. When its task is woken, it must call this
+    /// again within max.poll.interval.ms.
     pub fn note_waiting_stream(&self, cx: &Context<'_>) {
         let mut state = self.channel.lock();
         let before = state.polls.stream.replace(StreamPoll::Waiting(cx.waker().clone()));
@@ -260,8 +282,8 @@ impl GroupHandle {
         }
     }
 
-    /// Returns the next event, between [`begin_poll`](Self::begin_poll) and [`end_poll`](Self::end_poll). None when the client
-    /// has ended.
+    /// Returns the next event, between [`begin_poll`](Self::begin_poll) and
+    /// [`end_poll`](Self::end_poll). None when the client has ended.
     pub fn poll_event(&self, cx: &mut Context<'_>, now: Instant) -> Poll<Option<GroupEvent>> {
         if let ready @ Poll::Ready(_) = self.poll_membership(cx) {
             return ready;
@@ -273,15 +295,18 @@ impl GroupHandle {
         }
     }
 
-    /// Whether the application may take records. It must not while its session may have ended, after a freeze of the process.
+    /// Whether the application may take records. It must not while its session may have ended,
+    /// after a freeze of the process.
     ///
-    /// This takes no lock. The caller may pass a slightly stale time, at the risk of missing a freeze that the driver has not noticed yet.
+    /// This takes no lock. The caller may pass a slightly stale time, at the risk of missing a
+    /// freeze that the driver has not noticed yet.
     #[inline]
     pub fn is_readable(&self, now: Instant) -> bool {
         self.channel.is_readable(now)
     }
 
-    /// Waits until the member [is readable](Self::is_readable), or closed. For a caller that takes records in another way than by a poll.
+    /// Waits until the member [is readable](Self::is_readable), or closed. For a caller that takes
+    /// records in another way than by a poll.
     pub fn poll_readable(&self, cx: &Context<'_>, now: Instant) -> Poll<()> {
         self.channel.poll_readable(cx, now)
     }
@@ -302,7 +327,8 @@ impl GroupHandle {
         Poll::Pending
     }
 
-    /// Returns the next rebalance event, but no records. None when the member has left its group, or the client has ended.
+    /// Returns the next rebalance event, but no records. None when the member has left its group,
+    /// or the client has ended.
     pub fn poll_rebalance(&self, cx: &mut Context<'_>) -> Poll<Option<RebalanceEvent>> {
         let mut state = self.channel.lock();
         if let Some(event) = state.events.front() {
@@ -315,34 +341,37 @@ impl GroupHandle {
         Poll::Pending
     }
 
-    /// Notes that a callback begins, and returns the handle for its own commits. All other commits are refused until it has
-    /// [ended](Self::end_callback). If it takes max.poll.interval.ms, the member leaves its group.
+    /// Notes that a callback begins, and returns the handle for its own commits. All other commits
+    /// are refused until it has [ended](Self::end_callback). If it takes max.poll.interval.ms, the
+    /// member leaves its group.
     #[must_use]
     pub fn begin_callback(&self, now: Instant) -> Self {
         let id = self.channel.lock().callbacks.begin(now);
         Self { callback: Some(id), ..self.clone() }
     }
 
-    /// Notes that the callback has returned. After an error, all commits are refused until the application has
-    /// [taken](Self::take_callback_error) it.
+    /// Notes that the callback has returned. After an error, all commits are refused until the
+    /// application has [taken](Self::take_callback_error) it.
     pub fn end_callback(&self, result: Result<()>) {
         self.channel.lock().callbacks.end(result);
         self.driver().notify();
     }
 
-    /// Notes that the callback was dropped or has panicked. Commits stay refused until another callback has returned.
+    /// Notes that the callback was dropped or has panicked. Commits stay refused until another
+    /// callback has returned.
     pub fn interrupt_callback(&self) {
         self.channel.lock().callbacks.interrupt();
         self.driver().notify();
     }
 
-    /// Takes the first error of the callbacks. The caller must return it to the application without an `await` in between, because commits
-    /// are sent again from now on.
+    /// Takes the first error of the callbacks. The caller must return it to the application without
+    /// an `await` in between, because commits are sent again from now on.
     pub fn take_callback_error(&self) -> Option<Error> {
         self.channel.lock().callbacks.take_error()
     }
 
-    /// Notes that the callback of an event has returned. Ignored if the event was withdrawn in the meantime.
+    /// Notes that the callback of an event has returned. Ignored if the event was withdrawn in the
+    /// meantime.
     pub fn complete_rebalance_event(&self, event: &RebalanceEvent, has_succeeded: bool) {
         let mut state = self.channel.lock();
         if state.events.pop_front_if(|front| front == event).is_some() {
@@ -358,8 +387,8 @@ impl GroupHandle {
 
 /// One reader for each partition.
 impl GroupHandle {
-    /// Gives each partition its own reader. From now on call [`poll_partition`](Self::poll_partition) instead of
-    /// [`poll_event`](Self::poll_event).
+    /// Gives each partition its own reader. From now on call
+    /// [`poll_partition`](Self::poll_partition) instead of [`poll_event`](Self::poll_event).
     pub fn split(&self) {
         self.consumer.buffer.split();
         self.channel.update(|state| {
@@ -369,7 +398,8 @@ impl GroupHandle {
         self.driver().notify();
     }
 
-    /// Returns the next partition that needs a reader, during a poll. None when the client has ended.
+    /// Returns the next partition that needs a reader, during a poll. None when the client has
+    /// ended.
     pub fn poll_partition(&self, cx: &mut Context<'_>) -> Poll<Option<Result<TopicPartition>>> {
         let mut state = self.channel.lock();
         if state.is_closed {
@@ -385,14 +415,16 @@ impl GroupHandle {
         Poll::Pending
     }
 
-    /// Returns the next batches for a partition's reader, during a poll. None when the partition was revoked.
+    /// Returns the next batches for a partition's reader, during a poll. None when the partition
+    /// was revoked.
     pub fn poll_fetched(
         &self,
         partition: &TopicPartition,
         cx: &mut Context<'_>,
         now: Instant,
     ) -> Poll<Option<Result<FetchedBatches>>> {
-        // Register the waker first, so that a revocation right after the check below still wakes the reader.
+        // Register the waker first, so that a revocation right after the check below still wakes
+        // the reader.
         let readable = self.poll_readable(cx, now);
         if self.channel.lock().reader_right(partition) != Some(ReaderPermission::Read) {
             return Poll::Ready(None);
@@ -404,15 +436,20 @@ impl GroupHandle {
     /// Returns what the reader of a partition may do now.
     pub fn reader_right(&self, partition: &TopicPartition) -> ReaderPermission {
         let state = self.channel.lock();
-        state.reader_right(partition).filter(|_| !state.is_closed).unwrap_or(ReaderPermission::Nothing)
+        state
+            .reader_right(partition)
+            .filter(|_| !state.is_closed)
+            .unwrap_or(ReaderPermission::Nothing)
     }
 
-    /// Returns a future that completes when a reader of any partition is no longer allowed to read or commit, or is dropped.
+    /// Returns a future that completes when a reader of any partition is no longer allowed to read
+    /// or commit, or is dropped.
     pub fn listen_to_reader_rights(&self) -> EventListener {
         self.channel.reader_rights.listen()
     }
 
-    /// Ends the reader of a partition. If the partition is still assigned, its next reader starts at the last confirmed commit.
+    /// Ends the reader of a partition. If the partition is still assigned, its next reader starts
+    /// at the last confirmed commit.
     pub fn end_reading(&self, partition: &TopicPartition, now: Instant) {
         self.consumer.buffer.rewind(partition, self.config.auto_commit);
         self.channel.lock().readers.get_or_insert_default().end_reader(partition, now);
@@ -433,7 +470,8 @@ impl GroupHandle {
         let watch = self.processor_watch();
         let report = watch.status(now);
 
-        // A processor that is dropped before it has run cannot say so itself, but it closes its consumer.
+        // A processor that is dropped before it has run cannot say so itself, but it closes its
+        // consumer.
         if report.state == ProcessorState::Starting && self.channel.lock().is_closed {
             watch.end_run("the consumer is closed".to_owned(), now);
             return watch.status(now);
@@ -444,22 +482,28 @@ impl GroupHandle {
 
 /// Offsets.
 impl GroupHandle {
-    /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the calls. A commit that would overtake a
-    /// [callback](Self::begin_callback) fails at once.
+    /// Commits offsets within default.api.timeout.ms. Commits take effect in the order of the
+    /// calls. A commit that would overtake a [callback](Self::begin_callback) fails at once.
     pub fn commit(&self, scope: CommitScope, mode: CommitMode, now: Instant) -> PendingCommit {
         self.queue_commit(|state| self.offsets_of(scope, state), mode, now)
     }
 
-    /// Like a synchronous [`commit`](Self::commit) of [`CommitScope::Records`], but each partition succeeds or fails on its own. In
-    /// particular, a partition that the member does not own, now or when the request is sent, does not keep the others from being committed.
-    /// The result is an error only if the whole commit has failed.
-    pub fn commit_per_partition(&self, mut offsets: RecordOffsets, now: Instant) -> Pending<CommitErrors> {
+    /// Like a synchronous [`commit`](Self::commit) of [`CommitScope::Records`], but each partition
+    /// succeeds or fails on its own. In particular, a partition that the member does not own, now
+    /// or when the request is sent, does not keep the others from being committed. The result is an
+    /// error only if the whole commit has failed.
+    pub fn commit_per_partition(
+        &self,
+        mut offsets: RecordOffsets,
+        now: Instant,
+    ) -> Pending<CommitErrors> {
         self.commits.submit(|slot| {
             let state = self.channel.lock();
-            let mut call = self.new_commit(CommitSlot::PerPartition(slot), CommitMode::Sync, &state, now)?;
+            let mut call =
+                self.new_commit(CommitSlot::PerPartition(slot), CommitMode::Sync, &state, now)?;
             self.check_handling(true).map_err(|error| call.slot.fail(error)).ok()?;
-            let foreign =
-                offsets.extract_if(.., |partition, (_, origin)| !self.owns(partition, *origin, &state));
+            let foreign = offsets
+                .extract_if(.., |partition, (_, origin)| !self.owns(partition, *origin, &state));
             let foreign = foreign.map(|(partition, _)| partition).collect();
             call.offsets = self.begin_commit_of(offsets);
             call.without_foreign(foreign)
@@ -481,7 +525,8 @@ impl GroupHandle {
         })
     }
 
-    /// Returns a call that has no offsets yet. Fails the slot and returns None if the commit would overtake a callback.
+    /// Returns a call that has no offsets yet. Fails the slot and returns None if the commit would
+    /// overtake a callback.
     fn new_commit(
         &self,
         mut slot: CommitSlot,
@@ -503,7 +548,8 @@ impl GroupHandle {
         })
     }
 
-    /// Refuses a commit that could skip the records of an aborted transaction, or a record whose handler is still running.
+    /// Refuses a commit that could skip the records of an aborted transaction, or a record whose
+    /// handler is still running.
     fn check_handling(&self, names_offsets: bool) -> Result<()> {
         match (self.consumer.buffer.handling(), names_offsets) {
             (handling @ Handling::Transaction, _) | (handling @ Handling::Processor, true) => {
@@ -516,15 +562,18 @@ impl GroupHandle {
     fn offsets_of(&self, scope: CommitScope, state: &ChannelState) -> Result<OffsetsToCommit> {
         let buffer = &self.consumer.buffer;
         self.check_handling(matches!(scope, CommitScope::Offsets(_) | CommitScope::Records(_)))?;
-        let begin_polled = |partition: &TopicPartition, offsets: &mut PartitionOffsets, is_reader: bool| {
-            let position = if is_reader { offsets.committable_by_reader() } else { offsets.committable() };
-            let position = position.filter(|_| !state.released.contains(partition))?;
-            let topic_id = offsets.origin().topic_id;
-            offsets.commit_sent(position, topic_id);
-            Some((partition.clone(), position, topic_id))
+        let begin_polled =
+            |partition: &TopicPartition, offsets: &mut PartitionOffsets, is_reader: bool| {
+                let position =
+                    if is_reader { offsets.committable_by_reader() } else { offsets.committable() };
+                let position = position.filter(|_| !state.released.contains(partition))?;
+                let topic_id = offsets.origin().topic_id;
+                offsets.commit_sent(position, topic_id);
+                Some((partition.clone(), position, topic_id))
+            };
+        let has_old_reader = |partition: &TopicPartition| {
+            state.reader_right(partition) == Some(ReaderPermission::Nothing)
         };
-        let has_old_reader =
-            |partition: &TopicPartition| state.reader_right(partition) == Some(ReaderPermission::Nothing);
         let offsets: RecordOffsets = match scope {
             CommitScope::All => {
                 if let Some(RebalanceEvent::Lost(lost)) = state.events.front()
@@ -533,14 +582,16 @@ impl GroupHandle {
                     return Err(errors::commit_not_owned(partition));
                 }
                 let is_reader = state.readers.is_none();
-                return Ok(to_commit(buffer.collect(|name, of| begin_polled(name, of.offsets(), is_reader))));
+                return Ok(to_commit(
+                    buffer.collect(|name, of| begin_polled(name, of.offsets(), is_reader)),
+                ));
             }
             CommitScope::Partition(partition) if has_old_reader(&partition) => {
                 return Err(errors::commit_not_owned(&partition));
             }
             CommitScope::Partition(partition) => {
-                let polled =
-                    buffer.with_offsets(&partition, |offsets| begin_polled(&partition, offsets, true));
+                let polled = buffer
+                    .with_offsets(&partition, |offsets| begin_polled(&partition, offsets, true));
                 return Ok(to_commit(Vec::from_iter(polled.flatten())));
             }
             CommitScope::Offsets(offsets) => offsets
@@ -549,14 +600,16 @@ impl GroupHandle {
                 .collect(),
             CommitScope::Records(offsets) => offsets,
         };
-        match offsets.iter().find(|(partition, (_, origin))| !self.owns(partition, *origin, state)) {
+        match offsets.iter().find(|(partition, (_, origin))| !self.owns(partition, *origin, state))
+        {
             Some((foreign, _)) => Err(errors::commit_not_owned(foreign)),
             None => Ok(self.begin_commit_of(offsets)),
         }
     }
 
-    /// Whether the consumer may commit an offset with this origin. A plain offset of a partition that is not assigned passes here, and the
-    /// `CommitManager` refuses it if the consumer has a subscription.
+    /// Whether the consumer may commit an offset with this origin. A plain offset of a partition
+    /// that is not assigned passes here, and the `CommitManager` refuses it if the consumer has a
+    /// subscription.
     fn owns(&self, partition: &TopicPartition, origin: RecordOrigin, state: &ChannelState) -> bool {
         let is_owned = self.consumer.buffer.with_offsets(partition, |offsets| offsets.owns(origin));
         state.reader_right(partition) != Some(ReaderPermission::Nothing)
@@ -566,32 +619,41 @@ impl GroupHandle {
     /// Notes that these offsets are being committed, and adds their leader epochs and topic ids.
     fn begin_commit_of(&self, offsets: RecordOffsets) -> OffsetsToCommit {
         let buffer = &self.consumer.buffer;
-        let begin =
-            |(partition, (mut offset, origin)): (TopicPartition, (OffsetAndMetadata, RecordOrigin))| {
-                // Without an epoch, the next member cannot notice a truncated log (behaviour field_32).
-                offset.leader_epoch =
-                    offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
-                let topic_id = buffer.with_offsets(&partition, |offsets| {
-                    let topic_id = offsets.topic_id_of(offset.offset, origin);
-                    offsets.commit_sent(offset.position(), topic_id);
-                    topic_id
-                });
-                (partition, (offset, topic_id.unwrap_or(origin.topic_id)))
-            };
+        let begin = |(partition, (mut offset, origin)): (
+            TopicPartition,
+            (OffsetAndMetadata, RecordOrigin),
+        )| {
+            // Without an epoch, the next member cannot notice a truncated log (behaviour field_32).
+            offset.leader_epoch =
+                offset.leader_epoch.or_else(|| buffer.epoch_before(&partition, offset.offset));
+            let topic_id = buffer.with_offsets(&partition, |offsets| {
+                let topic_id = offsets.topic_id_of(offset.offset, origin);
+                offsets.commit_sent(offset.position(), topic_id);
+                topic_id
+            });
+            (partition, (offset, topic_id.unwrap_or(origin.topic_id)))
+        };
         offsets.into_iter().map(begin).collect()
     }
 
-    /// Asks the coordinator for the committed offsets of these partitions, within default.api.timeout.ms.
-    pub fn committed(&self, partitions: BTreeSet<TopicPartition>, now: Instant) -> PendingCommitted {
+    /// Asks the coordinator for the committed offsets of these partitions, within
+    /// default.api.timeout.ms.
+    pub fn committed(
+        &self,
+        partitions: BTreeSet<TopicPartition>,
+        now: Instant,
+    ) -> PendingCommitted {
         let deadline = now + self.config.consumer.api_timeout;
         self.lookups.submit(|slot| Some(CommittedCall { partitions, deadline, slot }))
     }
 
-    /// Sets how records become handled. The type that takes the consumer over calls this once, before its first poll.
+    /// Sets how records become handled. The type that takes the consumer over calls this once,
+    /// before its first poll.
     pub fn convert(&self, handling: Handling) {
         let buffer = &self.consumer.buffer;
-        // The first offset that a processor stores would also cover the records that were polled before but not handled, so rewind and
-        // deliver them to the processor. A `TransactSession` rewinds before each poll anyway.
+        // The first offset that a processor stores would also cover the records that were polled
+        // before but not handled, so rewind and deliver them to the processor. A `TransactSession`
+        // rewinds before each poll anyway.
         if handling == Handling::Processor {
             for (partition, ..) in buffer.positions(PartitionOffsets::uncommitted) {
                 buffer.rewind(&partition, true);
@@ -612,10 +674,11 @@ impl GroupHandle {
         }
     }
 
-    /// Marks all records before this offset as handled. `origin` is the origin of the last such record. A record of a deleted topic is
-    /// ignored.
+    /// Marks all records before this offset as handled. `origin` is the origin of the last such
+    /// record. A record of a deleted topic is ignored.
     ///
-    /// Returns false and does nothing if the partition is not assigned, or was revoked since the record's poll.
+    /// Returns false and does nothing if the partition is not assigned, or was revoked since the
+    /// record's poll.
     pub fn store_record(
         &self,
         partition: &TopicPartition,
@@ -637,16 +700,19 @@ impl GroupHandle {
     ) -> Option<(OffsetAndMetadata, RecordOrigin)> {
         self.consumer.buffer.with_offsets(partition, |offsets| {
             let (stored, metadata) = offsets.stored_offset(occasion)?;
-            let offset =
-                OffsetAndMetadata { metadata: metadata.to_owned(), ..OffsetAndMetadata::of_position(stored) };
+            let offset = OffsetAndMetadata {
+                metadata: metadata.to_owned(),
+                ..OffsetAndMetadata::of_position(stored)
+            };
             Some((offset, offsets.origin()))
         })?
     }
 
     /// Whether an offset is neither from an earlier assignment nor from a deleted topic.
     pub fn is_current(&self, partition: &TopicPartition, origin: RecordOrigin) -> bool {
-        let is_current =
-            |offsets: &mut PartitionOffsets| offsets.owns(origin) && offsets.is_of_topic(origin.topic_id);
+        let is_current = |offsets: &mut PartitionOffsets| {
+            offsets.owns(origin) && offsets.is_of_topic(origin.topic_id)
+        };
         self.consumer.buffer.with_offsets(partition, is_current).unwrap_or(!origin.is_known())
     }
 
@@ -658,21 +724,24 @@ impl GroupHandle {
 
 /// Transactions.
 impl GroupHandle {
-    /// Whether a start must be committed (behaviour transactions_80) or an offset renewed (behaviour transactions_82), and no rebalance is
-    /// in the way.
+    /// Whether a start must be committed (behaviour transactions_80) or an offset renewed
+    /// (behaviour transactions_82), and no rebalance is in the way.
     pub(super) fn has_start_to_commit(&self) -> bool {
         let state = self.channel.lock();
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         let may_commit = state.events.is_empty()
             && (!is_subscribed || state.member.has_generation())
             && state.callbacks.check_commit(self.callback).is_ok();
-        may_commit && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
+        may_commit
+            && !(self.unsaved_starts().is_empty() && self.offsets_to_renew(&state).is_empty())
     }
 
-    /// Returns the start offsets that a transaction must commit. Recreated topics are skipped, because their commit would fail.
+    /// Returns the start offsets that a transaction must commit. Recreated topics are skipped,
+    /// because their commit would fail.
     fn unsaved_starts(&self) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         let depends_on_time = self.config.consumer.reset_depends_on_time();
-        let mut starts = self.consumer.buffer.positions(|offsets| offsets.unsaved_start(depends_on_time));
+        let mut starts =
+            self.consumer.buffer.positions(|offsets| offsets.unsaved_start(depends_on_time));
         starts.retain(|(partition, _, id)| {
             let current = self.consumer.metadata().view().cluster.topic_id(&partition.topic);
             id.is_zero() || current.is_none_or(|current| current.is_zero() || current == *id)
@@ -680,29 +749,35 @@ impl GroupHandle {
         starts
     }
 
-    /// Returns the unchanged offsets to commit again. Deleted and recreated topics are skipped, because their commit would fail.
+    /// Returns the unchanged offsets to commit again. Deleted and recreated topics are skipped,
+    /// because their commit would fail.
     fn offsets_to_renew(&self, state: &ChannelState) -> Vec<(TopicPartition, FetchPosition, Uuid)> {
         if !state.is_renewal_due {
             return Vec::new();
         }
         let mut offsets = self.consumer.buffer.collect(|partition, buffered| {
-            // Renew only partitions that are being fetched. For the others, we would not notice in time that their topic was recreated, and
-            // older brokers would apply the old offset to the new topic.
+            // Renew only partitions that are being fetched. For the others, we would not notice in
+            // time that their topic was recreated, and older brokers would apply the old offset to
+            // the new topic.
             let position = buffered.offsets().renewable().filter(|_| buffered.is_fetched())?;
             Some((partition.clone(), position, buffered.offsets().origin().topic_id))
         });
         offsets.retain(|(partition, _, id)| {
             let view = self.consumer.metadata().view();
-            view.cluster.topic(&partition.topic).is_some_and(|topic| id.is_zero() || topic.id == *id)
+            view.cluster
+                .topic(&partition.topic)
+                .is_some_and(|topic| id.is_zero() || topic.id == *id)
         });
         offsets
     }
 
-    /// Returns the positions that have moved since the last commit, the unsaved starts and the offsets to renew, with the membership.
+    /// Returns the positions that have moved since the last commit, the unsaved starts and the
+    /// offsets to renew, with the membership.
     ///
     /// # Errors
-    /// The consumer uses auto-commit or partition readers, another member may have received the same records, or the offsets would overtake
-    /// a [callback](Self::begin_callback). The transaction must be aborted.
+    /// The consumer uses auto-commit or partition readers, another member may have received the
+    /// same records, or the offsets would overtake a [callback](Self::begin_callback). The
+    /// transaction must be aborted.
     pub fn transaction_offsets(&self) -> Result<TransactionOffsets, TransactionFailure> {
         if self.config.auto_commit {
             return Err(TransactionFailure::permanent(
@@ -710,15 +785,18 @@ impl GroupHandle {
             ));
         }
         let (mut state, buffer) = (self.channel.lock(), Arc::clone(&self.consumer.buffer));
-        // The positions include the last poll of each reader, and other tasks may still work on those records.
+        // The positions include the last poll of each reader, and other tasks may still work on
+        // those records.
         if state.readers.is_some() {
             return Err(TransactionFailure::permanent(
-                "a transaction cannot take the offsets of partition readers, because other readers may not have handled their records",
+                "a transaction cannot take the offsets of partition readers, because other \
+                 readers may not have handled their records",
             ));
         }
         if let Err(error) = state.callbacks.check_commit(self.callback) {
             return Err(TransactionFailure::temporary(format!(
-                "it cannot take the consumer's offsets before a poll has returned the result of the rebalance listener: {error}"
+                "it cannot take the consumer's offsets before a poll has returned the result of \
+                 the rebalance listener: {error}"
             )));
         }
         let (owned_since, mut positions) =
@@ -726,20 +804,26 @@ impl GroupHandle {
         positions.extend(self.unsaved_starts());
         let is_subscribed = state.is_member || state.subscription.selection.is_some();
         if !is_subscribed || state.member.has_generation() {
-            // Each renewal is attempted in one transaction only, so an offset that the coordinator rejects cannot block the other
-            // partitions.
+            // Each renewal is attempted in one transaction only, so an offset that the coordinator
+            // rejects cannot block the other partitions.
             positions.extend(self.offsets_to_renew(&state));
             state.is_renewal_due = false;
         }
         positions.sort_by(|(a, ..), (b, ..)| a.cmp(b));
-        // Refuse offsets while the member has no generation. The coordinator would accept offsets without a generation from any consumer.
+        // Refuse offsets while the member has no generation. The coordinator would accept offsets
+        // without a generation from any consumer.
         let unowned = positions.first().filter(|_| is_subscribed && !state.member.has_generation());
-        if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone())) {
+        if let Some(lost) = buffer.take_loss().or(unowned.map(|(partition, ..)| partition.clone()))
+        {
             let text = format!(
-                "the offset commit failed, because the consumer has lost {lost}; if its work takes longer than \
-                 `max.poll.interval.ms`, raise that, or lower `max.poll.records`"
+                "the offset commit failed, because the consumer has lost {lost}; if its work \
+                 takes longer than `max.poll.interval.ms`, raise that, or lower \
+                 `max.poll.records`"
             );
-            return Err(TransactionFailure { partition: Some(lost), ..TransactionFailure::temporary(text) });
+            return Err(TransactionFailure {
+                partition: Some(lost),
+                ..TransactionFailure::temporary(text)
+            });
         }
         let member = if is_subscribed { state.member.clone() } else { GroupMetadata::default() };
         let offsets = positions.into_iter().map(|(partition, position, topic_id)| ConsumedOffset {
@@ -752,8 +836,14 @@ impl GroupHandle {
         let driver = Arc::clone(self.consumer.client().signal());
         let on_commit = move |offsets: &[ConsumedOffset]| {
             for consumed in offsets {
-                let position = FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
-                if buffer.confirm_transaction(&consumed.partition, position, consumed.topic_id, owned_since) {
+                let position =
+                    FetchPosition { offset: consumed.offset, offset_epoch: consumed.leader_epoch };
+                if buffer.confirm_transaction(
+                    &consumed.partition,
+                    position,
+                    consumed.topic_id,
+                    owned_since,
+                ) {
                     driver.notify();
                 }
             }
@@ -770,13 +860,16 @@ impl GroupHandle {
         offsets.recreation_failure().map_or(Ok(offsets), Err)
     }
 
-    /// Moves all partitions back to their last commit, or to where the consumer has started them. This needs no request.
+    /// Moves all partitions back to their last commit, or to where the consumer has started them.
+    /// This needs no request.
     ///
     /// # Errors
-    /// A processor or a [`TransactLoop`](super::TransactLoop) owns the consumer. After a rewind, an open transaction would commit its
-    /// results without their offsets.
+    /// A processor or a [`TransactLoop`](super::TransactLoop) owns the consumer. After a rewind, an
+    /// open transaction would commit its results without their offsets.
     pub fn rewind(&self) -> Result<()> {
-        if let handling @ (Handling::Transaction | Handling::Processor) = self.consumer.buffer.handling() {
+        if let handling @ (Handling::Transaction | Handling::Processor) =
+            self.consumer.buffer.handling()
+        {
             return Err(errors::wrong_handling("rewind", handling));
         }
         self.rewind_uncommitted();

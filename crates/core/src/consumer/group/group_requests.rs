@@ -1,4 +1,5 @@
-//! The requests of a member to its coordinator: heartbeats, LeaveGroup, and the parts that others share.
+//! The requests of a member to its coordinator: heartbeats, LeaveGroup, and the parts that others
+//! share.
 
 use std::time::Duration;
 
@@ -38,7 +39,12 @@ impl OutboundRequest for LeaveGroup {
         LeaveGroupRequest::VERSIONS
     }
 
-    fn encode(&self, version: i16, correlation_id: i32, client_id: &str) -> Result<Frame, EncodeError> {
+    fn encode(
+        &self,
+        version: i16,
+        correlation_id: i32,
+        client_id: &str,
+    ) -> Result<Frame, EncodeError> {
         let GroupMetadata { group_id, member_id, instance_id, .. } = self.member.clone();
         let group_id = group_id.to_string();
         let request = if version >= LEAVE_WITH_MEMBERS {
@@ -61,7 +67,8 @@ pub(crate) fn is_temporary(failure: &RequestFailure) -> bool {
     is_retriable_failure(failure) || matches!(failure, RequestFailure::DeadlinePassed { .. })
 }
 
-/// The heartbeats of a member, one at a time. They continue while the application does not poll, and during a rebalance.
+/// The heartbeats of a member, one at a time. They continue while the application does not poll,
+/// and during a rebalance.
 #[derive(Debug)]
 pub(super) struct Heartbeats {
     interval: Duration,
@@ -75,7 +82,8 @@ impl Heartbeats {
         Self { interval, session_timeout, next_at: Instant::ORIGIN, in_flight: None }
     }
 
-    /// Starts the interval again, because another request has shown the coordinator that the member is alive.
+    /// Starts the interval again, because another request has shown the coordinator that the member
+    /// is alive.
     pub(super) fn restart(&mut self, now: Instant) {
         self.next_at = now + self.interval;
     }

@@ -61,7 +61,8 @@ pub(super) struct MemberLifecycle {
     pub(super) session: MemberSession,
     presence: MemberPresence,
     wake_stream_at: Instant,
-    /// The request that leaves the group. Its response has no effect, but closing the client waits for it.
+    /// The request that leaves the group. Its response has no effect, but closing the client waits
+    /// for it.
     pub(super) leaving: Option<RequestToken>,
 }
 
@@ -87,7 +88,8 @@ impl MemberLifecycle {
         self.presence == MemberPresence::Member
     }
 
-    /// Continues the change of partitions that is in progress, and checks the subscription and max.poll.interval.ms.
+    /// Continues the change of partitions that is in progress, and checks the subscription and
+    /// max.poll.interval.ms.
     pub(super) fn advance(&mut self, turn: &mut ConsumerTurn<'_>) -> LifecycleStep {
         if !self.is_member() {
             let may_join = self.presence == MemberPresence::Outside
@@ -123,7 +125,8 @@ impl MemberLifecycle {
         self.advance(turn)
     }
 
-    /// Returns an explanation if a processor owns the consumer, and its task has not run for max.poll.interval.ms.
+    /// Returns an explanation if a processor owns the consumer, and its task has not run for
+    /// max.poll.interval.ms.
     fn describe_stalled_processor(&self, now: Instant) -> Option<String> {
         self.channel.processor.get()?.describe_stall(now)
     }
@@ -133,22 +136,25 @@ impl MemberLifecycle {
         match self.describe_stalled_processor(now) {
             Some(stall) => tracing::warn!(
                 group = group_id,
-                "leaving the group, because max.poll.interval.ms ({max_poll_interval:?}) is over: {stall}"
+                "leaving the group, because max.poll.interval.ms ({max_poll_interval:?}) is over: \
+                 {stall}"
             ),
             None => tracing::warn!(
                 group = group_id,
-                "the application has not polled for max.poll.interval.ms ({max_poll_interval:?}): leaving the group. Lower \
-                 max.poll.records, or raise max.poll.interval.ms"
+                "the application has not polled for max.poll.interval.ms ({max_poll_interval:?}): \
+                 leaving the group. Lower max.poll.records, or raise max.poll.interval.ms"
             ),
         }
     }
 
-    /// Checks on the processor that owns the consumer, if there is one. Returns when the next check is due.
+    /// Checks on the processor that owns the consumer, if there is one. Returns when the next check
+    /// is due.
     fn check_processor(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
         let Some(watch) = self.channel.processor.get() else { return Instant::FAR_FUTURE };
 
         let state = self.channel.lock();
-        let polls_assigned_partitions = state.subscription.selection.is_none() && state.polls.running > 0;
+        let polls_assigned_partitions =
+            state.subscription.selection.is_none() && state.polls.running > 0;
         drop(state);
 
         // A KIP-848 member joins with epoch 0, and the first generation of a classic group is 1.
@@ -163,14 +169,15 @@ impl MemberLifecycle {
         let Some(gap) = self.session.begin_turn(turn.now) else { return };
         tracing::warn!(
             group = self.config.group_id,
-            "the client was suspended for {gap:?}: records are held back until the coordinator accepts a \
-             heartbeat"
+            "the client was suspended for {gap:?}: records are held back until the coordinator \
+             accepts a heartbeat"
         );
         self.channel.allow_reading(Instant::ORIGIN, turn.now);
         turn.state.buffer.take_back_streamed();
     }
 
-    /// Returns true once if the session has timed out while the member has partitions. They may have other owners by now.
+    /// Returns true once if the session has timed out while the member has partitions. They may
+    /// have other owners by now.
     pub(super) fn take_session_timeout(&mut self, now: Instant) -> bool {
         if now < self.session.timeout_at() {
             return false;
@@ -196,7 +203,11 @@ impl MemberLifecycle {
         self.channel.publish(&turn.state.group.member);
         // The application may hold records of lost partitions until it has run their callback.
         let is_in_group = self.is_member() || self.channel.has_events();
-        self.session.note_connections(turn.client.network.any_connected(turn.now), &self.config, turn.now);
+        self.session.note_connections(
+            turn.client.network.any_connected(turn.now),
+            &self.config,
+            turn.now,
+        );
         let (readable_until, session_turn_at) = self.session.end_turn(is_in_group, turn.now);
         self.channel.allow_reading(readable_until, turn.now);
         let always = [
@@ -207,7 +218,8 @@ impl MemberLifecycle {
             self.channel.replace_readers(turn.now),
             self.check_processor(turn),
         ];
-        let of_member = self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
+        let of_member =
+            self.is_member().then(|| self.poll_deadline(turn.now).min(self.owned.next_timeout()));
         always
             .into_iter()
             .filter(|at| *at > turn.now)
@@ -215,8 +227,8 @@ impl MemberLifecycle {
             .fold(Instant::FAR_FUTURE, Instant::min)
     }
 
-    /// Whether the coordinator must remove the member when it leaves. Otherwise the member keeps its partitions until its session expires
-    /// (KIP-1092).
+    /// Whether the coordinator must remove the member when it leaves. Otherwise the member keeps
+    /// its partitions until its session expires (KIP-1092).
     pub(super) fn leaves_permanently(&self) -> bool {
         match self.channel.lock().subscription.on_leave {
             GroupMembershipOperation::Default => self.config.group_instance_id.is_none(),
@@ -230,14 +242,18 @@ impl MemberLifecycle {
         turn: &mut ConsumerTurn<'_>,
     ) {
         let deadline = turn.now + self.config.consumer.client.request_timeout;
-        let original = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
-        self.leaving = Some(turn.client.submit(self.coordinator.clone(), original.clone(), turn.now));
+        let original =
+            UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
+        self.leaving =
+            Some(turn.client.submit(self.coordinator.clone(), original.clone(), turn.now));
 
-        // A broker reads a request only after it has answered the previous one on that connection. Behind a slow commit, this one would
-        // still be unread when the client closes, and the group would wait session.timeout.ms for the member. So a copy takes another
-        // connection. It needs no lookup of the coordinator, which could wait behind the same commit. The original is sent too, because the
-        // coordinator may have moved, and a distant link may leave no time to connect. A closed consumer never joins again, so leaving
-        // twice does no harm.
+        // A broker reads a request only after it has answered the previous one on that connection.
+        // Behind a slow commit, this one would still be unread when the client closes, and the
+        // group would wait session.timeout.ms for the member. So a copy takes another connection.
+        // It needs no lookup of the coordinator, which could wait behind the same commit. The
+        // original is sent too, because the coordinator may have moved, and a distant link may
+        // leave no time to connect. A closed consumer never joins again, so leaving twice does no
+        // harm.
         if let Some(node) = turn.state.group.abandoned_commit {
             let copy = UnsentRequest { lane: Lane::Rebalance, ..original };
             self.leaving = Some(turn.client.submit(Target::Node(node), copy, turn.now));
@@ -251,13 +267,16 @@ impl MemberLifecycle {
         turn: &mut ConsumerTurn<'_>,
     ) {
         match turn.client.decode::<R>(&completion, turn.now).map(code_of) {
-            Ok(code) if code.is_retriable() => return turn.client.retry(completion, code, turn.now),
+            Ok(code) if code.is_retriable() => {
+                return turn.client.retry(completion, code, turn.now);
+            }
             response => tracing::debug!(group = self.config.group_id, ?response, "left the group"),
         }
         self.leaving = None;
     }
 
-    /// Ends the membership. Partitions that were not released are lost. Only a later poll joins again.
+    /// Ends the membership. Partitions that were not released are lost. Only a later poll joins
+    /// again.
     pub(super) fn end(&mut self, turn: &mut ConsumerTurn<'_>) {
         self.rebalance.fail("the membership has ended", turn);
         turn.state.group.member.generation = -1;
@@ -283,7 +302,12 @@ impl MemberLifecycle {
     /// Does nothing during a rebalance.
     pub(super) fn begin_rebalance(&mut self, reason: &str, turn: &mut ConsumerTurn<'_>) {
         self.rebalance.begin(reason, turn);
-        self.rebalance_loop.note_begin(&self.config.group_id, reason, turn.client.warnings(), turn.now);
+        self.rebalance_loop.note_begin(
+            &self.config.group_id,
+            reason,
+            turn.client.warnings(),
+            turn.now,
+        );
     }
 
     /// Does nothing outside of a rebalance.
@@ -300,7 +324,13 @@ impl MemberLifecycle {
         turn: &mut ConsumerTurn<'_>,
     ) {
         let group = format_args!("`{}`", self.config.group_id);
-        turn.client.warnings().note_failure(&mut self.retry.streak, activity, group, cause, turn.now);
+        turn.client.warnings().note_failure(
+            &mut self.retry.streak,
+            activity,
+            group,
+            cause,
+            turn.now,
+        );
     }
 
     /// Prevents further joins. Returns whether the member must leave.
@@ -326,8 +356,9 @@ pub(super) struct RebalanceMetrics(Option<(Instant, Span)>);
 impl RebalanceMetrics {
     fn begin(&mut self, reason: &str, turn: &ConsumerTurn<'_>) {
         let group = &*turn.state.group.member.group_id;
-        self.0
-            .get_or_insert_with(|| (turn.now, tracing::info_span!(parent: None, "rebalance", group, reason)));
+        self.0.get_or_insert_with(|| {
+            (turn.now, tracing::info_span!(parent: None, "rebalance", group, reason))
+        });
     }
 
     fn complete(&mut self, turn: &ConsumerTurn<'_>) {

@@ -12,36 +12,44 @@ const FREEZE_MIN: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FreezeCheck {
     None,
-    /// A heartbeat must be sent. The response to an earlier one may have waited in the socket, and proves nothing.
+    /// A heartbeat must be sent. The response to an earlier one may have waited in the socket, and
+    /// proves nothing.
     Due,
     Sent,
 }
 
-/// The time for finding and asking the coordinator after an outage, in addition to the backoff of its connection.
+/// The time for finding and asking the coordinator after an outage, in addition to the backoff of
+/// its connection.
 const OUTAGE_CHECK_MARGIN: Duration = Duration::from_secs(1);
 
-/// What the member knows about an outage of all its connections, while a heartbeat waits for its response.
+/// What the member knows about an outage of all its connections, while a heartbeat waits for its
+/// response.
 #[derive(Clone, Copy, Debug)]
 enum OutageCheck {
     None,
     CutOffSince(Instant),
-    /// A broker is connected again. Records are held back until this time at most, because a dead coordinator must not stop consumption.
+    /// A broker is connected again. Records are held back until this time at most, because a dead
+    /// coordinator must not stop consumption.
     HoldsRecordsUntil(Instant),
 }
 
 /// Notices the three ways in which a session ends without a word from the coordinator.
 ///
-/// If heartbeats have no response, the member loses its partitions (behaviour consumer_39). That timeout counts from the first such
-/// heartbeat, so that a shorter move of the coordinator costs no partitions (behaviour consumer_35). With KIP-848, the broker does not
-/// report its session timeout, so we use the default of session.timeout.ms, which equals the broker's default.
+/// If heartbeats have no response, the member loses its partitions (behaviour consumer_39). That
+/// timeout counts from the first such heartbeat, so that a shorter move of the coordinator costs no
+/// partitions (behaviour consumer_35). With KIP-848, the broker does not report its session
+/// timeout, so we use the default of session.timeout.ms, which equals the broker's default.
 ///
-/// If the process was frozen, it has sent no heartbeats. Its records then wait until the coordinator accepts one (behaviour consumer_98).
+/// If the process was frozen, it has sent no heartbeats. Its records then wait until the
+/// coordinator accepts one (behaviour consumer_98).
 ///
-/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of the session (behaviour consumer_99).
+/// After an outage of the network, a fetch can be faster than the heartbeat that shows the end of
+/// the session (behaviour consumer_99).
 #[derive(Debug)]
 pub(super) struct MemberSession {
     timeout_at: Option<Instant>,
-    /// When the first of the heartbeats without a response was due. Unlike `timeout_at`, it outlasts the end of the session.
+    /// When the first of the heartbeats without a response was due. Unlike `timeout_at`, it
+    /// outlasts the end of the session.
     unanswered_since: Option<Instant>,
     /// After this time without a turn of the driver, the session may have ended.
     freeze_time: Duration,
@@ -54,7 +62,9 @@ pub(super) struct MemberSession {
 impl MemberSession {
     pub(super) fn new(config: &GroupConfig) -> Self {
         let freeze_time = match config.protocol {
-            GroupProtocol::Classic => config.session_timeout.saturating_sub(config.heartbeat_interval),
+            GroupProtocol::Classic => {
+                config.session_timeout.saturating_sub(config.heartbeat_interval)
+            }
             GroupProtocol::Consumer => Duration::ZERO,
         };
         Self {
@@ -67,8 +77,9 @@ impl MemberSession {
         }
     }
 
-    /// Adopts the coordinator's heartbeat interval (KIP-848). The session timeout is usually at least three intervals, and one of them may
-    /// already have passed when a freeze begins, so a gap of two intervals counts as a freeze.
+    /// Adopts the coordinator's heartbeat interval (KIP-848). The session timeout is usually at
+    /// least three intervals, and one of them may already have passed when a freeze begins, so a
+    /// gap of two intervals counts as a freeze.
     pub(super) fn set_heartbeat_interval(&mut self, interval: Duration) {
         self.freeze_time = (interval * 2).max(FREEZE_MIN);
     }
@@ -95,9 +106,16 @@ impl MemberSession {
     }
 
     /// Notes whether any broker is connected.
-    pub(super) fn note_connections(&mut self, is_connected: bool, config: &GroupConfig, now: Instant) {
+    pub(super) fn note_connections(
+        &mut self,
+        is_connected: bool,
+        config: &GroupConfig,
+        now: Instant,
+    ) {
         self.outage = match self.outage {
-            OutageCheck::None if !is_connected && self.timeout_at.is_some() => OutageCheck::CutOffSince(now),
+            OutageCheck::None if !is_connected && self.timeout_at.is_some() => {
+                OutageCheck::CutOffSince(now)
+            }
             OutageCheck::CutOffSince(since) if is_connected && now - since >= self.freeze_time => {
                 let backoff = config.consumer.client.reconnect_backoff_max;
                 OutageCheck::HoldsRecordsUntil(now + backoff + backoff / 5 + OUTAGE_CHECK_MARGIN)
@@ -112,14 +130,16 @@ impl MemberSession {
         self.timeout_at.unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// Returns the time since the last turn, if it was long enough to suggest that the process was frozen.
+    /// Returns the time since the last turn, if it was long enough to suggest that the process was
+    /// frozen.
     pub(super) fn begin_turn(&mut self, now: Instant) -> Option<Duration> {
         let gap = Some(now - self.last_turn.take()?).filter(|gap| *gap >= self.freeze_time)?;
         self.check = FreezeCheck::Due;
         Some(gap)
     }
 
-    /// Returns until when the application may take records if no other turn follows, and when the next turn is due.
+    /// Returns until when the application may take records if no other turn follows, and when the
+    /// next turn is due.
     pub(super) fn end_turn(&mut self, is_in_group: bool, now: Instant) -> (Instant, Instant) {
         if !is_in_group {
             (self.last_turn, self.check) = (None, FreezeCheck::None);
@@ -130,10 +150,12 @@ impl MemberSession {
         if let OutageCheck::HoldsRecordsUntil(until) = self.outage {
             return (Instant::ORIGIN, turn_at.min(until));
         }
-        // The permission to read is a lease that each turn renews, rather than a flag that the driver clears. Suppose that the process is
-        // frozen for a minute, and the group gives its partitions to another member. When the process wakes up, the application's thread
-        // may run before the driver does. With a flag, it would process its buffered records after the new owner has already processed
-        // later ones. A lease has expired by then, whichever thread runs first.
+        // The permission to read is a lease that each turn renews, rather than a flag that the
+        // driver clears. Suppose that the process is frozen for a minute, and the group gives its
+        // partitions to another member. When the process wakes up, the application's thread may run
+        // before the driver does. With a flag, it would process its buffered records after the new
+        // owner has already processed later ones. A lease has expired by then, whichever thread
+        // runs first.
         let readable_until =
             if self.check == FreezeCheck::None { now + self.freeze_time } else { Instant::ORIGIN };
         (readable_until.min(self.timeout_at()), turn_at)
@@ -157,7 +179,8 @@ impl MemberSession {
         }
     }
 
-    /// Handles a new generation. If a heartbeat is in flight to confirm the session after a freeze, a new one must be sent.
+    /// Handles a new generation. If a heartbeat is in flight to confirm the session after a freeze,
+    /// a new one must be sent.
     pub(super) fn note_new_generation(&mut self) {
         if self.check == FreezeCheck::Sent {
             self.check = FreezeCheck::Due;

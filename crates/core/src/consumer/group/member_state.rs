@@ -43,16 +43,19 @@ pub(in crate::consumer) struct MemberState {
     pub(in crate::consumer) has_default_reset: bool,
     /// Partitions whose committed offsets must be fetched.
     pub(in crate::consumer) unpositioned: BTreeSet<TopicPartition>,
-    /// Partitions that the commit in progress may change. Their committed offsets are fetched after it.
+    /// Partitions that the commit in progress may change. Their committed offsets are fetched after
+    /// it.
     pub(super) committing: BTreeSet<TopicPartition>,
     /// Revoked partitions, until the commit of their last offsets has succeeded or failed.
     pub(super) released: Option<BTreeSet<TopicPartition>>,
     pub(super) is_revoking: bool,
     /// Whether a classic member waits for its next generation or assignment.
     pub(super) is_joining: bool,
-    /// Commits wait until this time for a heartbeat in flight, because its response may change the member epoch (KIP-848).
+    /// Commits wait until this time for a heartbeat in flight, because its response may change the
+    /// member epoch (KIP-848).
     pub(super) epoch_known_at: Instant,
-    /// The broker with a commit that is still in flight, although the close has stopped waiting for it.
+    /// The broker with a commit that is still in flight, although the close has stopped waiting for
+    /// it.
     pub(super) abandoned_commit: Option<NodeId>,
     /// The error of a refused commit, if the membership must react to it.
     pub(super) commit_refusal: Option<ErrorCode>,

@@ -1,11 +1,13 @@
 //! Members of consumer groups.
 //!
-//! With the classic protocol, the coordinator (a broker) manages the members, and one member, the leader, assigns the
-//! partitions. With the protocol of KIP-848, the coordinator does both.
+//! With the classic protocol, the coordinator (a broker) manages the members, and one member, the
+//! leader, assigns the partitions. With the protocol of KIP-848, the coordinator does both.
 //!
-//! Start with [`GroupHandle`], which shares the `GroupChannel` with the driver. One manager is the membership: `ClassicMembership` or
-//! `ConsumerMembership`. Both let the `MemberLifecycle` decide when to join and leave, and `OwnedPartitions` hand partitions to the
-//! application. The `CommitManager` and the `OffsetFetchManager` handle offsets. The managers share the `MemberState`.
+//! Start with [`GroupHandle`], which shares the `GroupChannel` with the driver. One manager is the
+//! membership: `ClassicMembership` or `ConsumerMembership`. Both let the `MemberLifecycle` decide
+//! when to join and leave, and `OwnedPartitions` hand partitions to the application. The
+//! `CommitManager` and the `OffsetFetchManager` handle offsets. The managers share the
+//! `MemberState`.
 
 mod assignor;
 mod callback_state;
@@ -29,8 +31,12 @@ mod transact_batch_size;
 mod transact_loop;
 
 pub use assignor::{AssignableTopics, Assignor, GroupAssignment, GroupMember, ReplicaRacks};
-pub use commit_manager::{CommitErrors, CommitMode, CommitScope, OffsetsByPartition, RecordOffsets};
-pub use consumer_protocol::{decode_assignment, decode_subscription, encode_assignment, encode_subscription};
+pub use commit_manager::{
+    CommitErrors, CommitMode, CommitScope, OffsetsByPartition, RecordOffsets,
+};
+pub use consumer_protocol::{
+    decode_assignment, decode_subscription, encode_assignment, encode_subscription,
+};
 pub use group_channel::{GroupEvent, GroupMembershipOperation, ReaderPermission, RebalanceEvent};
 pub use group_config::{GroupConfig, GroupProtocol};
 pub use group_handle::{GroupHandle, PendingCommit, PendingCommitted};

@@ -58,7 +58,12 @@ impl OffsetFetchManager {
         }
     }
 
-    fn submit(&self, request: FetchOffsets, deadline: Instant, turn: &mut ConsumerTurn<'_>) -> RequestToken {
+    fn submit(
+        &self,
+        request: FetchOffsets,
+        deadline: Instant,
+        turn: &mut ConsumerTurn<'_>,
+    ) -> RequestToken {
         let request = UnsentRequest { retries_lost: true, ..UnsentRequest::new(request, deadline) };
         turn.client.submit(self.config.coordinator(), request, turn.now)
     }
@@ -66,27 +71,40 @@ impl OffsetFetchManager {
     /// Fetches the committed offsets of all partitions that need one, in one request.
     fn look_up_positions(&mut self, turn: &mut ConsumerTurn<'_>) {
         let ConsumerState { group, subscription, .. } = &mut *turn.state;
-        let due: Vec<_> =
-            group.unpositioned.extract_if(.., |partition| !group.committing.contains(partition)).collect();
+        let due: Vec<_> = group
+            .unpositioned
+            .extract_if(.., |partition| !group.committing.contains(partition))
+            .collect();
         let with_id = |partition| {
-            let known =
-                subscription.get(&partition).filter(|known| known.state == FetchState::AwaitCommitted)?;
+            let known = subscription
+                .get(&partition)
+                .filter(|known| known.state == FetchState::AwaitCommitted)?;
             Some((partition, known.id))
         };
-        let partitions: BTreeMap<TopicPartition, FetchId> = due.into_iter().filter_map(with_id).collect();
+        let partitions: BTreeMap<TopicPartition, FetchId> =
+            due.into_iter().filter_map(with_id).collect();
         if partitions.is_empty() {
             return;
         }
         let cluster = turn.client.metadata.cluster();
         let topics = partitions.keys().filter_map(|partition| {
-            Some((&partition.topic, subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster)))
+            Some((
+                &partition.topic,
+                subscription.get(partition)?.wanted_topic_id(&partition.topic, cluster),
+            ))
         });
         let topic_ids = TopicIds::new(topics);
         let member = Some(&group.member)
-            .filter(|member| self.config.protocol == GroupProtocol::Consumer && member.has_generation())
+            .filter(|member| {
+                self.config.protocol == GroupProtocol::Consumer && member.has_generation()
+            })
             .map(|member| (member.member_id.as_str(), member.generation));
-        let request =
-            FetchOffsets::of_partitions(&self.config.group_id, member, partitions.keys(), &topic_ids);
+        let request = FetchOffsets::of_partitions(
+            &self.config.group_id,
+            member,
+            partitions.keys(),
+            &topic_ids,
+        );
         let token = self.submit(request, Instant::FAR_FUTURE, turn);
         self.lookup = Some(PositionLookup { token, partitions, topic_ids });
     }
@@ -97,18 +115,21 @@ impl OffsetFetchManager {
         completion: &Completion,
         turn: &mut ConsumerTurn<'_>,
     ) {
-        let outcome = turn.client.decode::<OffsetFetchRequest>(completion, turn.now).map_err(Error::from);
-        let mut offsets = outcome
-            .and_then(|response| committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code));
+        let outcome =
+            turn.client.decode::<OffsetFetchRequest>(completion, turn.now).map_err(Error::from);
+        let mut offsets = outcome.and_then(|response| {
+            committed_offsets(response, &lookup.topic_ids).map_err(Error::from_code)
+        });
         for (partition, id) in lookup.partitions {
-            // A seek has priority (behaviour field_38), and another member may have committed since an earlier assignment (behaviour
-            // field_31).
+            // A seek has priority (behaviour field_38), and another member may have committed since
+            // an earlier assignment (behaviour field_31).
             if turn.state.subscription.get(&partition).is_none_or(|known| known.id != id) {
                 continue;
             }
             let offset = offsets.as_mut().map_err(|error| error.clone()).and_then(|offsets| {
-                let offset =
-                    offsets.remove(&partition).ok_or_else(|| errors::partition_missing(&partition))?;
+                let offset = offsets
+                    .remove(&partition)
+                    .ok_or_else(|| errors::partition_missing(&partition))?;
                 offset.map_err(Error::from_code)
             });
             match offset {
@@ -134,7 +155,8 @@ impl OffsetFetchManager {
         state.buffer.with_offsets(partition, |offsets| offsets.commit_fetched(offset));
         match committed {
             Some(committed) => {
-                // If the leader's epoch is newer, the position is validated first (behaviour field_32).
+                // If the leader's epoch is newer, the position is validated first (behaviour
+                // field_32).
                 state.move_to(partition, committed.position(), committed.leader_epoch);
             }
             None if self.config.consumer.reset_lookup().is_some() => {
@@ -146,11 +168,13 @@ impl OffsetFetchManager {
         }
     }
 
-    /// Retries the lookup after an error. We must never treat an error as "no committed offset", because auto.offset.reset would then skip
-    /// or repeat records (behaviour field_37).
+    /// Retries the lookup after an error. We must never treat an error as "no committed offset",
+    /// because auto.offset.reset would then skip or repeat records (behaviour field_37).
     fn ask_again(&mut self, partition: TopicPartition, error: Error, turn: &mut ConsumerTurn<'_>) {
         let advice = match error.code() {
-            Some(ErrorCode::UNSTABLE_OFFSET_COMMIT) => " (an open transaction has offsets of this group)",
+            Some(ErrorCode::UNSTABLE_OFFSET_COMMIT) => {
+                " (an open transaction has offsets of this group)"
+            }
             _ => "",
         };
         let cause = format_args!("{error}{advice}");
@@ -165,24 +189,26 @@ impl OffsetFetchManager {
             Some(code) if error.is_retriable() => {
                 turn.client.note_coordinator_error(&self.config.coordinator(), code);
             }
-            _ => turn
-                .state
-                .report(&partition, errors::start_unavailable(&partition, &self.config.group_id, error)),
+            _ => turn.state.report(
+                &partition,
+                errors::start_unavailable(&partition, &self.config.group_id, error),
+            ),
         }
         self.failed.insert(partition);
     }
 
     fn handle_call(&mut self, completion: Completion, turn: &mut ConsumerTurn<'_>) {
-        let offsets = turn.client.decode::<OffsetFetchRequest>(&completion, turn.now).map(|response| {
-            let mut found = OffsetsByPartition::new();
-            for (partition, offset) in
-                committed_offsets(response, &TopicIds::default()).map_err(|code| (None, code))?
-            {
-                let offset = offset.map_err(|code| (Some(partition.clone()), code))?;
-                found.extend(offset.map(|offset| (partition, offset)));
-            }
-            Ok::<_, (_, ErrorCode)>(found)
-        });
+        let offsets =
+            turn.client.decode::<OffsetFetchRequest>(&completion, turn.now).map(|response| {
+                let mut found = OffsetsByPartition::new();
+                for (partition, offset) in committed_offsets(response, &TopicIds::default())
+                    .map_err(|code| (None, code))?
+                {
+                    let offset = offset.map_err(|code| (Some(partition.clone()), code))?;
+                    found.extend(offset.map(|offset| (partition, offset)));
+                }
+                Ok::<_, (_, ErrorCode)>(found)
+            });
         let outcome = match offsets {
             Ok(Err((_, code))) if code.is_retriable() => {
                 return turn.client.retry(completion, code, turn.now);

@@ -1,12 +1,13 @@
 //! [`OwnedPartitions`]: the partitions of a member. Assigns them to the application, and revokes them.
 //!
-//! A partition leaves a member in one of two ways. When it is *revoked*, the group waits for this member, so there is time to finish the
-//! records in work, commit them, and run the callback. The commit must come before the member tells the coordinator. If records up to 49
-//! are handled but the group still has offset 10, the next owner would process forty records again. The waits have deadlines, because a
-//! member that holds up a rebalance for too long is removed from the group.
+//! A partition leaves a member in one of two ways. When it is *revoked*, the group waits for this
+//! member, so there is time to finish the records in work, commit them, and run the callback. The
+//! commit must come before the member tells the coordinator. If records up to 49 are handled but
+//! the group still has offset 10, the next owner would process forty records again. The waits have
+//! deadlines, because a member that holds up a rebalance for too long is removed from the group.
 //!
-//! When a partition is *lost*, another member may already own it and have committed later offsets. So it is dropped at once, without a
-//! commit. See "Group membership" in docs/dev/design.md.
+//! When a partition is *lost*, another member may already own it and have committed later offsets.
+//! So it is dropped at once, without a commit. See "Group membership" in docs/dev/design.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,8 @@ use super::{ConsumerTurn, GroupConfig, GroupProtocol, RebalanceEvent};
 use crate::cluster::TopicPartition;
 use crate::time::Instant;
 
-/// New partitions with the ids of their topics. The classic protocol assigns by name: its ids are [`Uuid::ZERO`].
+/// New partitions with the ids of their topics. The classic protocol assigns by name: its ids are
+/// [`Uuid::ZERO`].
 pub(super) type AddedPartitions = BTreeMap<TopicPartition, Uuid>;
 
 /// The current step of a change. The time in a step is its deadline.
@@ -36,7 +38,8 @@ enum ChangeStep {
     Adding,
 }
 
-/// The partitions that belong to a member. There is one change at a time, because each waits for the application.
+/// The partitions that belong to a member. There is one change at a time, because each waits for
+/// the application.
 #[derive(Debug)]
 pub(super) struct OwnedPartitions {
     config: Arc<GroupConfig>,
@@ -77,7 +80,8 @@ impl OwnedPartitions {
         &self.partitions
     }
 
-    /// Applies an assignment: first revokes partitions, if there are any, and then adds the new ones.
+    /// Applies an assignment: first revokes partitions, if there are any, and then adds the new
+    /// ones.
     pub(super) fn change(
         &mut self,
         revoked: BTreeSet<TopicPartition>,
@@ -99,9 +103,13 @@ impl OwnedPartitions {
         }
     }
 
-    /// Revokes partitions. Polls return no more of their records. The change waits until the application has handled the records
-    /// that it has, and until their offsets are committed.
-    pub(super) fn revoke(&mut self, partitions: BTreeSet<TopicPartition>, turn: &mut ConsumerTurn<'_>) {
+    /// Revokes partitions. Polls return no more of their records. The change waits until the
+    /// application has handled the records that it has, and until their offsets are committed.
+    pub(super) fn revoke(
+        &mut self,
+        partitions: BTreeSet<TopicPartition>,
+        turn: &mut ConsumerTurn<'_>,
+    ) {
         self.channel.revoke(&partitions);
         turn.state.group.is_revoking = true;
         self.changing = partitions;
@@ -116,8 +124,13 @@ impl OwnedPartitions {
         ChangeStep::Adding
     }
 
-    fn push_event(&self, event: fn(Vec<TopicPartition>) -> RebalanceEvent, turn: &ConsumerTurn<'_>) {
-        self.channel.push_event(event(self.changing.iter().cloned().collect()), &turn.state.group.member);
+    fn push_event(
+        &self,
+        event: fn(Vec<TopicPartition>) -> RebalanceEvent,
+        turn: &ConsumerTurn<'_>,
+    ) {
+        self.channel
+            .push_event(event(self.changing.iter().cloned().collect()), &turn.state.group.member);
     }
 
     /// Removes all partitions without waiting, because they may already belong to other members.
@@ -140,11 +153,14 @@ impl OwnedPartitions {
         (group.released, group.is_revoking) = (None, false);
     }
 
-    /// Asks the `CommitManager` for the last commit. Returns how long to wait: the coordinator must not remove the member meanwhile.
+    /// Asks the `CommitManager` for the last commit. Returns how long to wait: the coordinator must
+    /// not remove the member meanwhile.
     fn release(&self, turn: &mut ConsumerTurn<'_>) -> Instant {
-        turn.state.group.released = Some(self.changing.clone()).filter(|released| !released.is_empty());
+        turn.state.group.released =
+            Some(self.changing.clone()).filter(|released| !released.is_empty());
         turn.poll_again = true;
-        turn.now + self.config.consumer.client.request_timeout.min(self.config.max_poll_interval / 2)
+        turn.now
+            + self.config.consumer.client.request_timeout.min(self.config.max_poll_interval / 2)
     }
 
     /// Continues the current change. Returns true when it is complete.
@@ -178,8 +194,8 @@ impl OwnedPartitions {
                     self.to_add.take().map(|added| self.add(&added, turn))
                 }
                 ChangeStep::Adding => {
-                    // With KIP-848, partitions whose `assigned` callback failed are dropped here, and the membership assigns them again
-                    // later.
+                    // With KIP-848, partitions whose `assigned` callback failed are dropped here,
+                    // and the membership assigns them again later.
                     if self.config.protocol == GroupProtocol::Consumer
                         && self.channel.lock().has_callback_failed
                     {

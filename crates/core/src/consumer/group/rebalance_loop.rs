@@ -1,7 +1,8 @@
 //! [`RebalanceLoop`]: notices a group that rebalances again and again.
 //!
-//! Each of those rebalances succeeds, so no request fails, and the member looks healthy although it hardly reads. The usual cause is another
-//! member that keeps crashing, or that exceeds its max.poll.interval.ms.
+//! Each of those rebalances succeeds, so no request fails, and the member looks healthy although it
+//! hardly reads. The usual cause is another member that keeps crashing, or that exceeds its
+//! max.poll.interval.ms.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use crate::warnings::{Activity, Warnings};
 
 /// An assignment that has lasted this long ends the series of rebalances.
 const STABLE_TIME: Duration = Duration::from_secs(10);
-/// A shorter series is normal, however long it takes. For example, a cooperative group needs two rebalances for each change.
+/// A shorter series is normal, however long it takes. For example, a cooperative group needs two
+/// rebalances for each change.
 const SERIES_MIN: u32 = 5;
 
 /// The current series of rebalances, each of which has closely followed the previous one.
@@ -23,8 +25,15 @@ pub(super) struct RebalanceLoop {
 }
 
 impl RebalanceLoop {
-    /// Notes that a rebalance begins, and warns if the series has gone on for long. A rebalance that starts over counts once.
-    pub(super) fn note_begin(&mut self, group: &str, reason: &str, warnings: &mut Warnings, now: Instant) {
+    /// Notes that a rebalance begins, and warns if the series has gone on for long. A rebalance
+    /// that starts over counts once.
+    pub(super) fn note_begin(
+        &mut self,
+        group: &str,
+        reason: &str,
+        warnings: &mut Warnings,
+        now: Instant,
+    ) {
         let Some(stable_since) = self.stable_since.take() else { return };
         if self.rebalances == 0 || now - stable_since >= STABLE_TIME {
             self.rebalances = 0;
@@ -34,8 +43,9 @@ impl RebalanceLoop {
         self.rebalances = self.rebalances.saturating_add(1);
         if self.rebalances >= SERIES_MIN {
             let cause = format_args!(
-                "it has rebalanced {} times in a row, the last time because {reason}. The coordinator's log names the member that \
-                 starts each rebalance, which may keep restarting or exceed its max.poll.interval.ms",
+                "it has rebalanced {} times in a row, the last time because {reason}. The \
+                 coordinator's log names the member that starts each rebalance, which may keep \
+                 restarting or exceed its max.poll.interval.ms",
                 self.rebalances
             );
             warnings.note_failing(

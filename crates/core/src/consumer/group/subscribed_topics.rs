@@ -21,11 +21,13 @@ pub(super) struct SubscribedTopics {
     selection: Option<TopicSelection>,
     /// The named topics, or the existing ones that a filter matches.
     names: BTreeSet<Arc<str>>,
-    /// The metadata version that `names` is based on. None until the metadata is new enough for `selection`.
+    /// The metadata version that `names` is based on. None until the metadata is new enough for
+    /// `selection`.
     resolved_for: Option<u64>,
     /// The metadata version when the subscription changed.
     selected_in: u64,
-    /// When to mark the topics as used. The metadata drops topics that were not used for metadata.max.idle.ms.
+    /// When to mark the topics as used. The metadata drops topics that were not used for
+    /// metadata.max.idle.ms.
     touch_at: Instant,
     missing: MissingTopics,
     /// The missing topics for which the application has got an error.
@@ -74,7 +76,8 @@ impl SubscribedTopics {
         self.resolved_for.is_some()
     }
 
-    /// Takes a new subscription or new metadata. Returns whether the coordinator must learn of a change.
+    /// Takes a new subscription or new metadata. Returns whether the coordinator must learn of a
+    /// change.
     pub(super) fn update(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         let mut is_changed = false;
         if let Some(selection) = self.channel.take_selection() {
@@ -87,14 +90,15 @@ impl SubscribedTopics {
         {
             is_changed |= names != self.names;
             (self.names, self.resolved_for) = (names, Some(metadata.version()));
-            is_changed |=
-                self.report_errors(metadata, now) && self.config.protocol == GroupProtocol::Consumer;
+            is_changed |= self.report_errors(metadata, now)
+                && self.config.protocol == GroupProtocol::Consumer;
         }
         is_changed
     }
 
     fn select(&mut self, selection: Option<TopicSelection>, metadata: &mut Metadata) {
-        // With a broker-side pattern, the coordinator assigns topics by id, so we need the metadata of all topics to find their names.
+        // With a broker-side pattern, the coordinator assigns topics by id, so we need the metadata
+        // of all topics to find their names.
         let is_pattern = !matches!(selection, None | Some(TopicSelection::Names(_)));
         metadata.set_topics(if is_pattern { MetadataTopics::All } else { MetadataTopics::Wanted });
         if is_pattern {
@@ -110,25 +114,32 @@ impl SubscribedTopics {
             TopicSelection::Names(names) => Some(names.clone()),
             TopicSelection::BrokerRegex(_) => Some(BTreeSet::new()),
             TopicSelection::Matching(filter) => {
-                // The first response may belong to a request from before the subscription, which lacks most topics.
-                let is_fresh = metadata.version() > self.selected_in + u64::from(metadata.update_requested());
-                let cluster =
-                    Some(metadata.cluster()).filter(|cluster| is_fresh && !cluster.is_bootstrap())?;
+                // The first response may belong to a request from before the subscription, which
+                // lacks most topics.
+                let is_fresh =
+                    metadata.version() > self.selected_in + u64::from(metadata.update_requested());
+                let cluster = Some(metadata.cluster())
+                    .filter(|cluster| is_fresh && !cluster.is_bootstrap())?;
                 let wanted = cluster
                     .topics()
                     .filter(|topic| !(self.config.exclude_internal_topics && topic.is_internal));
                 Some(
-                    wanted.filter(|topic| filter(&topic.name)).map(|topic| Arc::clone(&topic.name)).collect(),
+                    wanted
+                        .filter(|topic| filter(&topic.name))
+                        .map(|topic| Arc::clone(&topic.name))
+                        .collect(),
                 )
             }
         }
     }
 
-    /// Reports topics that are refused or missing. They have no partitions that could return the error. Returns whether the
-    /// refused ones have changed.
+    /// Reports topics that are refused or missing. They have no partitions that could return the
+    /// error. Returns whether the refused ones have changed.
     fn report_errors(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         let reported = std::mem::take(&mut self.refused);
-        for (topic, code) in refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic)) {
+        for (topic, code) in
+            refused_topics(metadata).filter(|(topic, _)| self.names.contains(*topic))
+        {
             self.refused.insert(Arc::clone(topic));
             if !reported.contains(topic) {
                 self.channel.fail(errors::topic_refused(topic, code));
@@ -137,14 +148,16 @@ impl SubscribedTopics {
         // Ask again after the backoff, because an ACL may be added.
         self.refused.iter().for_each(|topic| metadata.add_topic(topic, now));
         self.names.iter().for_each(|topic| self.missing.check(topic, metadata));
-        // Report each missing topic only once. A poll returns errors before records, so an error after every refresh could starve the other
-        // topics.
+        // Report each missing topic only once. A poll returns errors before records, so an error
+        // after every refresh could starve the other topics.
         self.reported_missing.retain(|topic| {
             self.names.contains(topic) && metadata.missing_topic_answered_at(topic).is_some()
         });
-        for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata) {
+        for topic in self.missing.take_expired(self.config.consumer.missing_topic_timeout, metadata)
+        {
             if self.reported_missing.insert(Arc::clone(&topic)) {
-                self.channel.fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+                self.channel
+                    .fail(errors::topic_refused(&topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             }
         }
         if self.config.protocol == GroupProtocol::Consumer
@@ -155,13 +168,14 @@ impl SubscribedTopics {
         reported != self.refused
     }
 
-    /// Keeps named topics in the metadata, even if this member reads none of their partitions. This is done periodically, and the result is
-    /// false if it is not due yet.
+    /// Keeps named topics in the metadata, even if this member reads none of their partitions. This
+    /// is done periodically, and the result is false if it is not due yet.
     pub(super) fn touch(&mut self, metadata: &mut Metadata, now: Instant) -> bool {
         if now < self.touch_at {
             return false;
         }
-        self.touch_at = now + (self.config.consumer.client.metadata_max_idle / 2).max(Duration::from_secs(1));
+        self.touch_at =
+            now + (self.config.consumer.client.metadata_max_idle / 2).max(Duration::from_secs(1));
         if let Some(TopicSelection::Names(names)) = &self.selection {
             names.iter().for_each(|topic| metadata.add_topic(topic, now));
         }

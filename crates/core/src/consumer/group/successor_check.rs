@@ -1,9 +1,11 @@
 //! [`SuccessorCheck`]: finds partitions without an owner after a static member has started again.
 //!
-//! The new instance gets the assignment of the old one without a rebalance. But the old one may have been about to ask for one: in a
-//! cooperative rebalance, the leader withholds a partition until its owner has revoked it and joins again. Or the leader was away when a
-//! topic got more partitions. Neither the assignment nor the leader's list of members shows that, so the new instance describes the group.
-//! A follower checks its own topics, and the leader those of all members. Kafka's consumer does not do this (behaviour consumer_97).
+//! The new instance gets the assignment of the old one without a rebalance. But the old one may
+//! have been about to ask for one: in a cooperative rebalance, the leader withholds a partition
+//! until its owner has revoked it and joins again. Or the leader was away when a topic got more
+//! partitions. Neither the assignment nor the leader's list of members shows that, so the new
+//! instance describes the group. A follower checks its own topics, and the leader those of all
+//! members. Kafka's consumer does not do this (behaviour consumer_97).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,8 +21,8 @@ use crate::cluster::TopicPartition;
 use crate::network::{Lane, RequestToken};
 use crate::time::Instant;
 
-/// Checks for partitions without an owner after a static member's first assignment. The check runs only once, so it causes at most one
-/// rebalance.
+/// Checks for partitions without an owner after a static member's first assignment. The check runs
+/// only once, so it causes at most one rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SuccessorCheck {
     Done,
@@ -33,8 +35,9 @@ impl SuccessorCheck {
     /// Sends the request if it is due. The member must have its assignment.
     pub(super) fn poll(&mut self, lifecycle: &MemberLifecycle, turn: &mut ConsumerTurn<'_>) {
         let metadata = &turn.client.metadata;
-        let is_known =
-            |topic| metadata.cluster().topic(topic).is_some() || metadata.topic_error(topic).is_some();
+        let is_known = |topic| {
+            metadata.cluster().topic(topic).is_some() || metadata.topic_error(topic).is_some()
+        };
         if *self != Self::Due || !lifecycle.topics.names().iter().map(AsRef::as_ref).all(is_known) {
             return;
         }
@@ -42,9 +45,13 @@ impl SuccessorCheck {
         let request = UnsentRequest {
             retries_lost: true,
             lane: Lane::Rebalance,
-            ..UnsentRequest::new(DescribeGroupsRequest { groups, ..Default::default() }, Instant::FAR_FUTURE)
+            ..UnsentRequest::new(
+                DescribeGroupsRequest { groups, ..Default::default() },
+                Instant::FAR_FUTURE,
+            )
         };
-        *self = Self::Describing(turn.client.submit(lifecycle.coordinator.clone(), request, turn.now));
+        *self =
+            Self::Describing(turn.client.submit(lifecycle.coordinator.clone(), request, turn.now));
     }
 
     pub(super) fn cancel(&mut self, client: &mut ClientCore) {
@@ -53,7 +60,8 @@ impl SuccessorCheck {
         }
     }
 
-    /// Returns true if a partition of `topics` has no owner, and no other member will ask for a rebalance.
+    /// Returns true if a partition of `topics` has no owner, and no other member will ask for a
+    /// rebalance.
     pub(super) fn handle_completion(
         &mut self,
         completion: Completion,
@@ -62,7 +70,8 @@ impl SuccessorCheck {
     ) -> bool {
         let response = turn.client.decode::<DescribeGroupsRequest>(&completion, turn.now);
         let group = response.ok().and_then(|mut response| response.groups.pop());
-        // An error says nothing about the owners, so retry, unless a permission is missing and every attempt would fail.
+        // An error says nothing about the owners, so retry, unless a permission is missing and
+        // every attempt would fail.
         if let Some(code) = group.as_ref().map(|group| group.error_code)
             && ![ErrorCode::NONE, ErrorCode::GROUP_AUTHORIZATION_FAILED].contains(&code)
         {
@@ -70,7 +79,8 @@ impl SuccessorCheck {
             return false;
         }
         *self = Self::Done;
-        let Some(taken) = group.and_then(|group| taken_partitions(group, &turn.state.group.member.member_id))
+        let Some(taken) =
+            group.and_then(|group| taken_partitions(group, &turn.state.group.member.member_id))
         else {
             return false;
         };
@@ -79,8 +89,8 @@ impl SuccessorCheck {
     }
 }
 
-/// Returns the partitions that are assigned, or that another member owned before. Such a member triggers a rebalance itself once it has
-/// revoked them.
+/// Returns the partitions that are assigned, or that another member owned before. Such a member
+/// triggers a rebalance itself once it has revoked them.
 ///
 /// None if the group is rebalancing, or its description is unusable.
 fn taken_partitions(group: DescribedGroup, own_id: &str) -> Option<BTreeSet<TopicPartition>> {

@@ -1,14 +1,17 @@
 //! [`TransactBatchSize`]: how many records the next transaction of a session takes.
 //!
-//! Without a backlog, batches are small, and a slow handler goes unnoticed. With one, each batch has max.poll.records. At 130 ms for each
-//! record, 500 records need 65 s, so with the default transaction.timeout.ms of 60 s the same batch would be aborted and redelivered forever.
+//! Without a backlog, batches are small, and a slow handler goes unnoticed. With one, each batch
+//! has max.poll.records. At 130 ms for each record, 500 records need 65 s, so with the default
+//! transaction.timeout.ms of 60 s the same batch would be aborted and redelivered forever.
 //!
-//! So a timeout limits the next batches to half the size of the aborted one. A batch that is committed within half of the timeout shows that
-//! twice its size would fit, and raises the limit to that. In the example, the session settles at 250 records in 32.5 s, without further
-//! timeouts, and returns to 500 when the handler has become faster.
+//! So a timeout limits the next batches to half the size of the aborted one. A batch that is
+//! committed within half of the timeout shows that twice its size would fit, and raises the limit
+//! to that. In the example, the session settles at 250 records in 32.5 s, without further timeouts,
+//! and returns to 500 when the handler has become faster.
 //!
-//! max.poll.interval.ms limits a batch in the same way. The timeout of a transaction starts with its first request, so a handler that does
-//! its work first and sends afterwards never reaches it. Instead, its member leaves the group, and that aborts the transaction.
+//! max.poll.interval.ms limits a batch in the same way. The timeout of a transaction starts with
+//! its first request, so a handler that does its work first and sends afterwards never reaches it.
+//! Instead, its member leaves the group, and that aborts the transaction.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +21,8 @@ use crate::consumer::errors;
 use crate::error::Error;
 use crate::producer::TransactionEnd;
 
-/// The application gets an error when a record has timed out alone this many times. A single timeout may be due to a broker or a freeze.
+/// The application gets an error when a record has timed out alone this many times. A single
+/// timeout may be due to a broker or a freeze.
 const TIMEOUTS_ALONE_MAX: u32 = 3;
 
 /// The offsets of one poll in a batch.
@@ -51,7 +55,12 @@ pub(super) struct TransactBatchSize {
 
 impl TransactBatchSize {
     pub(super) fn new(max_poll_records: i64, max_poll_interval: Duration) -> Self {
-        Self { max_poll_records, max_poll_interval, limit: max_poll_records, timed_out: BTreeMap::new() }
+        Self {
+            max_poll_records,
+            max_poll_interval,
+            limit: max_poll_records,
+            timed_out: BTreeMap::new(),
+        }
     }
 
     /// Returns the most records that the next batch may have. It is at least 1.
@@ -59,8 +68,9 @@ impl TransactBatchSize {
         self.limit
     }
 
-    /// Notes how the transaction of a batch has ended. `end` is None if it was aborted before its timeout. `time_since_poll` is how long
-    /// the application has had the batch. `is_next` says whether the consumer is going to read a partition from an offset.
+    /// Notes how the transaction of a batch has ended. `end` is None if it was aborted before its
+    /// timeout. `time_since_poll` is how long the application has had the batch. `is_next` says
+    /// whether the consumer is going to read a partition from an offset.
     ///
     /// Returns an error for the application if the batch was a single record that keeps timing out.
     pub(super) fn note_end(
@@ -71,16 +81,20 @@ impl TransactBatchSize {
         is_next: impl Fn(&TopicPartition, i64) -> bool,
     ) -> Option<Error> {
         // A compacted log has fewer records than offsets.
-        let offsets =
-            batch.iter().fold(0, |sum: i64, polled| sum.saturating_add(polled.next_offset - polled.from));
+        let offsets = batch
+            .iter()
+            .fold(0, |sum: i64, polled| sum.saturating_add(polled.next_offset - polled.from));
         let size = offsets.min(self.limit);
         let (setting, timeout) = match end {
             Some(TransactionEnd::Committed { duration, timeout }) => {
-                // Quick transactions of other partitions say nothing about the records that have timed out. Suppose that one record of
-                // partition 0 never finishes in time, and that partition 1 has a backlog. If each commit of partition 1 doubled the limit
-                // again, that record would never be alone in a batch, and the application would never get its error.
+                // Quick transactions of other partitions say nothing about the records that have
+                // timed out. Suppose that one record of partition 0 never finishes in time, and
+                // that partition 1 has a backlog. If each commit of partition 1 doubled the limit
+                // again, that record would never be alone in a batch, and the application would
+                // never get its error.
                 self.timed_out.retain(|partition, record| is_next(partition, record.position));
-                let fits_twice = duration < timeout / 2 && time_since_poll < self.max_poll_interval / 2;
+                let fits_twice =
+                    duration < timeout / 2 && time_since_poll < self.max_poll_interval / 2;
                 if self.timed_out.is_empty() && fits_twice {
                     self.limit = (size * 2).clamp(self.limit, self.max_poll_records);
                 }
@@ -93,9 +107,14 @@ impl TransactBatchSize {
             None => return None,
         };
         self.limit = (size / 2).max(1);
-        // A partition can have several polls in the batch. In reverse order, its first one has the last word.
+        // A partition can have several polls in the batch. In reverse order, its first one has the
+        // last word.
         for polled in batch.iter().rev() {
-            if self.timed_out.get(&polled.partition).is_none_or(|known| known.position != polled.from) {
+            if self
+                .timed_out
+                .get(&polled.partition)
+                .is_none_or(|known| known.position != polled.from)
+            {
                 let record = TimedOutRecord { position: polled.from, timeouts_alone: 0 };
                 self.timed_out.insert(polled.partition.clone(), record);
             }
@@ -125,7 +144,8 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(60);
     const SETTINGS: [&str; 2] = ["transaction.timeout.ms", "max.poll.interval.ms"];
 
-    /// A session with an endless backlog. Its partitions take turns, and each batch has the records of one of them.
+    /// A session with an endless backlog. Its partitions take turns, and each batch has the records
+    /// of one of them.
     struct Backlog {
         size: TransactBatchSize,
         /// Whether the handler sends only after its work, so that its transactions are short.
@@ -160,7 +180,8 @@ mod tests {
             let duration = Duration::from_millis(all_ms + commit_ms);
             let end = if duration < TIMEOUT {
                 self.positions[self.turn] = next_offset;
-                let duration = if self.sends_last { Duration::from_millis(commit_ms) } else { duration };
+                let duration =
+                    if self.sends_last { Duration::from_millis(commit_ms) } else { duration };
                 Some(TransactionEnd::Committed { duration, timeout: TIMEOUT })
             } else {
                 self.timeouts += 1;
@@ -181,8 +202,9 @@ mod tests {
 
     #[test]
     fn transactions_83_steady_handler_settles_at_a_size_that_fits_and_recovers() {
-        for (setting, max) in
-            SETTINGS.into_iter().flat_map(|setting| [1, 2, 3, 7, 500, 1_000].map(|max| (setting, max)))
+        for (setting, max) in SETTINGS
+            .into_iter()
+            .flat_map(|setting| [1, 2, 3, 7, 500, 1_000].map(|max| (setting, max)))
         {
             for record_ms in [0, 1, 59, 60, 119, 120, 130, 999, 7_000, 29_980, 30_000, 59_000] {
                 let mut backlog = Backlog::new(setting, max, 2);
@@ -192,7 +214,10 @@ mod tests {
                 let (limit, case) =
                     (backlog.size.limit(), format!("{setting}: {max} records of {record_ms} ms"));
                 assert!(backlog.timeouts <= max.ilog2(), "{case}: {} timeouts", backlog.timeouts);
-                assert!(limit == max || limit.unsigned_abs() * record_ms >= 29_000, "{case}: only {limit}");
+                assert!(
+                    limit == max || limit.unsigned_abs() * record_ms >= 29_000,
+                    "{case}: only {limit}"
+                );
                 for _ in 0..10 {
                     backlog.transact(|_, _| 1);
                 }
@@ -208,8 +233,9 @@ mod tests {
         {
             for slow_offset in [0, 1, 2, 249, 250, 333, 499, 500, 1_234] {
                 let mut backlog = Backlog::new(setting, 500, partitions);
-                let work_ms =
-                    |partition, offset| if (partition, offset) == (0, slow_offset) { 61_000 } else { 1 };
+                let work_ms = |partition, offset| {
+                    if (partition, offset) == (0, slow_offset) { 61_000 } else { 1 }
+                };
                 let error = (0..200).find_map(|_| backlog.transact(work_ms)).expect("an error");
                 assert_eq!((error.partition(), error.offset()), (Some(0), Some(slow_offset)));
                 assert_eq!(backlog.positions[0], slow_offset);

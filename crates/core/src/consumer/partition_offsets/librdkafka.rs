@@ -14,18 +14,20 @@ pub enum CommitTrigger {
     Timer,
     /// A call of the program.
     Call,
-    /// The last auto-commit of an assignment. It also writes an offset below the group's, so a program that stores the offset of a
-    /// failed record before it closes gets that record again.
+    /// The last auto-commit of an assignment. It also writes an offset below the group's, so a
+    /// program that stores the offset of a failed record before it closes gets that record again.
     Unassignment,
 }
 
 /// The rules of [`Handling::Librdkafka`](super::Handling::Librdkafka).
 ///
-/// * There is one stored offset, and the last store wins, even if it is lower, or ahead of the position. No record ever counts as in work.
-/// * By default, a poll stores its records as it delivers them, so a crash can skip a record. Programs that were written for librdkafka rely
-///   on that.
+/// * There is one stored offset, and the last store wins, even if it is lower, or ahead of the
+///   position. No record ever counts as in work.
+/// * By default, a poll stores its records as it delivers them, so a crash can skip a record.
+///   Programs that were written for librdkafka rely on that.
 /// * A start, a reset and a seek forward are never committed.
-/// * After a seek back, no commit of the stored offset passes the target until the program stores again (behaviour rdkafka_62).
+/// * After a seek back, no commit of the stored offset passes the target until the program stores
+///   again (behaviour rdkafka_62).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct LibrdkafkaMode {
     /// Its handled position is the stored offset.
@@ -77,11 +79,12 @@ impl LibrdkafkaMode {
         let is_included = match Some(stored.offset).cmp(&position.committed) {
             Ordering::Greater => true,
             Ordering::Equal => occasion != CommitTrigger::Timer,
-            // A stored 10 must not undo the program's own commit of 20. But if the partition has since moved back to before 20, the 10 is new
-            // progress.
+            // A stored 10 must not undo the program's own commit of 20. But if the partition has
+            // since moved back to before 20, the 10 is new progress.
             Ordering::Less => {
-                let has_gone_back =
-                    position.rewind_target.is_some_and(|target| Some(target.offset) < position.committed);
+                let has_gone_back = position
+                    .rewind_target
+                    .is_some_and(|target| Some(target.offset) < position.committed);
                 has_gone_back || occasion == CommitTrigger::Unassignment
             }
         };
@@ -93,8 +96,8 @@ impl LibrdkafkaMode {
         metadata.clone_into(&mut self.metadata);
     }
 
-    /// Lowers the stored offset to `from`. If the group already has that offset or a later one, nothing stays stored, because with librdkafka
-    /// a seek alone never lowers the group's offset.
+    /// Lowers the stored offset to `from`. If the group already has that offset or a later one,
+    /// nothing stays stored, because with librdkafka a seek alone never lowers the group's offset.
     fn take_back_from(&mut self, from: FetchPosition, position: &ReadPosition) {
         if offset_of(self.progress.handled()) <= Some(from.offset) {
             return;

@@ -1,8 +1,11 @@
-//! Plays all short histories of a program, and checks after each step what we promise to that program.
+//! Plays all short histories of a program, and checks after each step what we promise to that
+//! program.
 //!
-//! The judge is written from the book, and knows nothing of how [`PartitionOffsets`] works. It keeps only facts that the program can see for
-//! itself: which records it has received, which of them it has declared as handled, and which offsets it has asked for. It does not predict
-//! the commit. Each [`Promise`] bounds it from one side, so an implementation that never commits fails just as one that commits too much.
+//! The judge is written from the book, and knows nothing of how [`PartitionOffsets`] works. It
+//! keeps only facts that the program can see for itself: which records it has received, which of
+//! them it has declared as handled, and which offsets it has asked for. It does not predict the
+//! commit. Each [`Promise`] bounds it from one side, so an implementation that never commits fails
+//! just as one that commits too much.
 //!
 //! The search is breadth first and merges equal states, so a failure prints a shortest history.
 
@@ -19,12 +22,14 @@ const MARKER: i64 = 2;
 /// What a history can break.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Promise {
-    /// The next record is the one after the last poll, or the one that a seek, a reset or the group's commit has chosen.
+    /// The next record is the one after the last poll, or the one that a seek, a reset or the
+    /// group's commit has chosen.
     ReadingContinuesWhereExpected,
     NoCommitPassesAnUnhandledRecord,
     /// This includes the records that a seek back will deliver again.
     NoCommitPassesAnUndeliveredRecord,
-    /// With stored offsets, no commit jumps over the range that a seek has skipped until a later record is stored.
+    /// With stored offsets, no commit jumps over the range that a seek has skipped until a later
+    /// record is stored.
     SeekStoresNothing,
     /// When the program commits a lower offset, auto-commit does not undo that at once.
     LowerCommitTakesEffect,
@@ -35,13 +40,16 @@ enum Promise {
     /// Whatever has happened, commits move again when the program handles another record.
     CommitsResume,
     RewindRedeliversUnhandledRecords,
-    /// A rewind undoes neither a seek nor a committed transaction, nor a reset that came before all of its records.
+    /// A rewind undoes neither a seek nor a committed transaction, nor a reset that came before all
+    /// of its records.
     RewindGoesNoFurtherThanNeeded,
     /// A seek during a transaction takes effect when that commits, and not otherwise.
     SeekIsPartOfItsTransaction,
-    /// A transaction commits the offsets of the records whose results it contains. Otherwise they would be processed twice.
+    /// A transaction commits the offsets of the records whose results it contains. Otherwise they
+    /// would be processed twice.
     TransactionCoversItsRecords,
-    /// With librdkafka, a commit contains the last stored offset. A seek back lowers that, and a reset may do so.
+    /// With librdkafka, a commit contains the last stored offset. A seek back lowers that, and a
+    /// reset may do so.
     OnlyStoredOffsetsAreCommitted,
 }
 
@@ -60,11 +68,13 @@ enum Step {
     Poll(i64),
     /// The program asks for more records. In a transaction, it drops its batch.
     PollAgain,
-    /// The program stores the last record of the oldest poll that it holds, which may be from before any other step.
+    /// The program stores the last record of the oldest poll that it holds, which may be from
+    /// before any other step.
     StoreOldest,
     StoreNewest,
     Seek(StartAt),
-    /// This also ends the lookup of a seek. A reset to an earlier offset means that the log was truncated.
+    /// This also ends the lookup of a seek. A reset to an earlier offset means that the log was
+    /// truncated.
     Reset(i64),
     /// In a transaction, this is an abort.
     Rewind,
@@ -117,23 +127,31 @@ struct Knowledge {
     expected: Option<i64>,
     /// The records that it has received, and has not declared as handled since.
     unhandled: Records,
-    /// The records that it has received since its last seek or rewind. A rewind owes it only these, because it has left the others itself.
+    /// The records that it has received since its last seek or rewind. A rewind owes it only these,
+    /// because it has left the others itself.
     received_since_seek: Records,
-    /// The highest offset that it has named in a commit, unless it has gone back since. It takes the responsibility for all earlier records.
+    /// The highest offset that it has named in a commit, unless it has gone back since. It takes
+    /// the responsibility for all earlier records.
     named: Option<i64>,
-    /// The lowest offset that it, or a reset, has asked for since the last seek, that seek included, or since its last transaction.
+    /// The lowest offset that it, or a reset, has asked for since the last seek, that seek
+    /// included, or since its last transaction.
     lowest_wanted: i64,
     /// The target of the last seek or of the assignment, if the program has chosen one.
     seek_target: Option<i64>,
-    /// The highest offset that it has stored or committed, or that a commit could have contained before the present step.
+    /// The highest offset that it has stored or committed, or that a commit could have contained
+    /// before the present step.
     furthest_declared: Option<i64>,
-    /// Whether it has only polled, handled and committed what it has received, without choosing an offset or rewinding.
+    /// Whether it has only polled, handled and committed what it has received, without choosing an
+    /// offset or rewinding.
     is_plain_reader: bool,
-    /// With librdkafka: the offset that it has stored last, or the target of a seek back since then, and the lowest position since then.
+    /// With librdkafka: the offset that it has stored last, or the target of a seek back since
+    /// then, and the lowest position since then.
     last_store: Option<(i64, i64)>,
-    /// The records that it has received since it has last asked for more, or since its last transaction has ended.
+    /// The records that it has received since it has last asked for more, or since its last
+    /// transaction has ended.
     batch: Records,
-    /// Whether it has polled, or had a commit confirmed, since its last seek, rewind or transaction. If not, a rewind has nothing to undo.
+    /// Whether it has polled, or had a commit confirmed, since its last seek, rewind or
+    /// transaction. If not, a rewind has nothing to undo.
     has_advanced: bool,
     /// The seek that it has made during a transaction.
     waiting_seek: Option<StartAt>,
@@ -145,7 +163,8 @@ struct HeldRecord {
     end: i64,
     topic_id: Uuid,
     id: FetchId,
-    /// The records that storing it declares as handled: the earlier ones, unless they were delivered again or replaced since.
+    /// The records that storing it declares as handled: the earlier ones, unless they were
+    /// delivered again or replaced since.
     declares: Records,
     /// False after a new assignment, or if the topic was recreated.
     is_owned: bool,
@@ -174,13 +193,19 @@ struct World {
     last_poll: Option<i64>,
 }
 
-/// The steps. Each one calls the code under test, notes what the program knows, and checks the promises about that step.
+/// The steps. Each one calls the code under test, notes what the program knows, and checks the
+/// promises about that step.
 impl World {
     fn new(handling: Handling) -> Self {
         let topic_id = Uuid([1; 16]);
         let mut world = Self {
             handling,
-            offsets: PartitionOffsets::assigned(handling, FetchId::default(), StartAt::Committed, topic_id),
+            offsets: PartitionOffsets::assigned(
+                handling,
+                FetchId::default(),
+                StartAt::Committed,
+                topic_id,
+            ),
             last_id: FetchId::default(),
             topic_id,
             group_offset: FIRST_COMMIT,
@@ -201,7 +226,9 @@ impl World {
             Step::StoreNewest => self.held.len() > 1,
             Step::Rewind => !self.handling.is_librdkafka(),
             Step::Stop => self.last_poll.is_some(),
-            Step::CommitOffset(_) => !matches!(self.handling, Handling::Transaction | Handling::Processor),
+            Step::CommitOffset(_) => {
+                !matches!(self.handling, Handling::Transaction | Handling::Processor)
+            }
             Step::ConfirmCommit => !self.commits.is_empty(),
             _ => true,
         }
@@ -252,7 +279,8 @@ impl World {
     }
 
     fn start_afresh(&mut self, start: i64) {
-        self.program = Knowledge { expected: Some(start), lowest_wanted: start, ..Knowledge::default() };
+        self.program =
+            Knowledge { expected: Some(start), lowest_wanted: start, ..Knowledge::default() };
         for record in &mut self.held {
             *record = HeldRecord { declares: 0, is_owned: false, is_current: false, ..*record };
         }
@@ -282,7 +310,14 @@ impl World {
             (_, Some(end)) => {
                 let RecordOrigin { topic_id, id } = self.offsets.origin();
                 let declares = records_before(end);
-                self.held.push(HeldRecord { end, topic_id, id, declares, is_owned: true, is_current: true });
+                self.held.push(HeldRecord {
+                    end,
+                    topic_id,
+                    id,
+                    declares,
+                    is_owned: true,
+                    is_current: true,
+                });
             }
         }
     }
@@ -299,7 +334,8 @@ impl World {
     }
 
     fn store(&mut self, index: usize) -> Verdict {
-        let HeldRecord { end, topic_id, id, declares, is_owned, is_current } = self.held.remove(index);
+        let HeldRecord { end, topic_id, id, declares, is_owned, is_current } =
+            self.held.remove(index);
         self.offsets.stored(FetchPosition::new(end), "", RecordOrigin { topic_id, id });
         self.program.unhandled &= !declares;
         if is_owned {
@@ -308,14 +344,19 @@ impl World {
         }
         // While a seek is being looked up, it may still turn out to be a seek back.
         let must_count = is_current && self.program.expected.is_some();
-        require(!must_count || self.auto_commit() >= Some(end), Promise::DeclaredRecordsAreCommitted)
+        require(
+            !must_count || self.auto_commit() >= Some(end),
+            Promise::DeclaredRecordsAreCommitted,
+        )
     }
 
     fn request_seek(&mut self, start: StartAt) -> Verdict {
         let holds_batch = self.handling == Handling::Transaction && self.program.batch != 0;
         let takes_effect = self.offsets.seek_requested(start);
-        // If all records of the batch were truncated away or could not be decoded, both answers are harmless.
-        let is_right = if takes_effect { !holds_batch || self.program.unhandled == 0 } else { holds_batch };
+        // If all records of the batch were truncated away or could not be decoded, both answers are
+        // harmless.
+        let is_right =
+            if takes_effect { !holds_batch || self.program.unhandled == 0 } else { holds_batch };
         if takes_effect {
             self.seek(start);
         } else {
@@ -352,11 +393,13 @@ impl World {
             self.program.named = self.program.named.min(Some(offset));
         }
         if Some(offset) < self.program.expected {
-            // A limit that `StoreMode` documents: storing a truncated record is ignored, so the program does not count as idle.
+            // A limit that `StoreMode` documents: storing a truncated record is ignored, so the
+            // program does not count as idle.
             if self.held.iter().any(|record| record.is_owned && record.end > offset) {
                 self.program.is_plain_reader = false;
             }
-            // The truncated records are gone, so they need no handling, and they say nothing about their successors.
+            // The truncated records are gone, so they need no handling, and they say nothing about
+            // their successors.
             self.program.unhandled &= records_before(offset);
             self.held.iter_mut().for_each(|record| record.declares &= records_before(offset));
         }
@@ -400,7 +443,8 @@ impl World {
             let mut wanted =
                 (program.unhandled & program.received_since_seek) | records_between(from, LOG_END);
             if self.handling == Handling::Transaction {
-                // An abort returns to the offsets of its batch even if resets have moved the position back and forth.
+                // An abort returns to the offsets of its batch even if resets have moved the
+                // position back and forth.
                 wanted |= program.batch & program.received_since_seek;
             }
             let passed = records_between(program.named.unwrap_or(0), to);
@@ -417,7 +461,8 @@ impl World {
         program.batch = 0;
         program.waiting_seek = None;
         if matches!(self.handling, Handling::NextPoll | Handling::Transaction) {
-            // The only reader has given its records up. With stored offsets, other tasks may still be working on them.
+            // The only reader has given its records up. With stored offsets, other tasks may still
+            // be working on them.
             program.unhandled = 0;
         }
         require(self.offsets.deferred_seek().is_none(), Promise::SeekIsPartOfItsTransaction)
@@ -427,7 +472,10 @@ impl World {
         let Some(position) = self.offsets.committable_by_reader() else { return Ok(()) };
         if self.handling == Handling::NextPoll {
             self.program.unhandled = 0;
-            require(Some(position.offset) == self.program.expected, Promise::DeclaredRecordsAreCommitted)?;
+            require(
+                Some(position.offset) == self.program.expected,
+                Promise::DeclaredRecordsAreCommitted,
+            )?;
         }
         self.check_commit(position.offset)?;
         self.send_commit(position.offset);
@@ -447,7 +495,11 @@ impl World {
 
     fn send_commit(&mut self, offset: i64) {
         self.offsets.commit_sent(FetchPosition::new(offset), self.topic_id);
-        self.commits.push(CommitInFlight { offset, topic_id: self.topic_id, last_id: self.last_id });
+        self.commits.push(CommitInFlight {
+            offset,
+            topic_id: self.topic_id,
+            last_id: self.last_id,
+        });
     }
 
     fn confirm_commit(&mut self) {
@@ -460,11 +512,18 @@ impl World {
     }
 
     fn commit_transaction(&mut self) -> Verdict {
-        let Some(position) = self.offsets.uncommitted().or(self.offsets.unsaved_start(false)) else {
+        let Some(position) = self.offsets.uncommitted().or(self.offsets.unsaved_start(false))
+        else {
             require(self.program.unhandled == 0, Promise::TransactionCoversItsRecords)?;
-            return require(self.program.waiting_seek.is_none(), Promise::SeekIsPartOfItsTransaction);
+            return require(
+                self.program.waiting_seek.is_none(),
+                Promise::SeekIsPartOfItsTransaction,
+            );
         };
-        require(Some(position.offset) == self.program.expected, Promise::TransactionCoversItsRecords)?;
+        require(
+            Some(position.offset) == self.program.expected,
+            Promise::TransactionCoversItsRecords,
+        )?;
         let seek = self.offsets.transaction_committed(position, self.topic_id, self.last_id);
         require(seek == self.program.waiting_seek, Promise::SeekIsPartOfItsTransaction)?;
         self.group_offset = position.offset;
@@ -481,7 +540,8 @@ impl World {
 
 /// The promises that hold after every step.
 impl World {
-    /// Returns the offset that is committed without a call of the program. A `TransactSession` does that only for a start.
+    /// Returns the offset that is committed without a call of the program. A `TransactSession` does
+    /// that only for a start.
     fn auto_commit(&self) -> Option<i64> {
         offset_of(match self.handling {
             Handling::Transaction => self.offsets.unsaved_start(true),
@@ -508,16 +568,20 @@ impl World {
 
     /// Whether the program has declared each of its polls as handled, and has no commit in flight.
     fn is_idle(&self) -> bool {
-        let has_declared_all =
-            if self.handling == Handling::NextPoll { self.program.batch == 0 } else { self.held.is_empty() };
+        let has_declared_all = if self.handling == Handling::NextPoll {
+            self.program.batch == 0
+        } else {
+            self.held.is_empty()
+        };
         has_declared_all && self.commits.is_empty()
     }
 
     fn check_commit(&self, offset: i64) -> Verdict {
         let program = &self.program;
         if self.handling.is_librdkafka() {
-            let is_stored =
-                program.last_store.is_some_and(|(stored, lowest)| (lowest..=stored).contains(&offset));
+            let is_stored = program
+                .last_store
+                .is_some_and(|(stored, lowest)| (lowest..=stored).contains(&offset));
             return require(is_stored, Promise::OnlyStoredOffsetsAreCommitted);
         }
         let passed = records_between(program.named.unwrap_or(0), offset);
@@ -532,7 +596,8 @@ impl World {
         Ok(())
     }
 
-    /// Appends a record to the log, lets the program read up to it and handle it, and expects the commit after that record.
+    /// Appends a record to the log, lets the program read up to it and handle it, and expects the
+    /// commit after that record.
     fn check_that_commits_resume(mut self) -> Verdict {
         if self.program.expected.is_none() {
             self.reset(LOG_END);
@@ -573,7 +638,9 @@ fn search(handling: Handling, steps: &[Step], length_max: usize) -> Option<Strin
             for &step in steps.iter().filter(|step| world.allows(**step)) {
                 let mut next = world.clone();
                 if let Err(promise) = next.take(step) {
-                    return Some(format!("{promise:?} is broken by {history:?} and {step:?}: {next:?}"));
+                    return Some(format!(
+                        "{promise:?} is broken by {history:?} and {step:?}: {next:?}"
+                    ));
                 }
                 if length < length_max && seen.insert(next.clone()) {
                     level.push((next, [&history[..], &[step]].concat()));
@@ -584,7 +651,8 @@ fn search(handling: Handling, steps: &[Step], length_max: usize) -> Option<Strin
     None
 }
 
-/// Some mistakes need more steps than the full search can afford, such as a store that comes after two seeks and after a later store.
+/// Some mistakes need more steps than the full search can afford, such as a store that comes after
+/// two seeks and after a later store.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn consumer_82_model_of_longer_histories_of_stores_and_seeks() {
@@ -632,7 +700,8 @@ fn rdkafka_62_model_of_the_rules_of_librdkafka() {
     }
 }
 
-/// In the model, a transaction commits at once. Here its start turns out to be beyond the log while the commit is in flight.
+/// In the model, a transaction commits at once. Here its start turns out to be beyond the log while
+/// the commit is in flight.
 #[test]
 fn transactions_80_commit_of_a_start_does_not_undo_a_reset() {
     let World { mut offsets, topic_id, last_id, .. } = World::new(Handling::Transaction);

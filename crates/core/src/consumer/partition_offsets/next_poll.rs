@@ -7,10 +7,11 @@ use crate::consumer::FetchPosition;
 
 /// The rules of [`Handling::NextPoll`](super::Handling::NextPoll).
 ///
-/// * The records of the last poll are in work until the program polls again or commits. Meanwhile, auto-commit stays before them, even if
-///   the program seeks forward.
+/// * The records of the last poll are in work until the program polls again or commits. Meanwhile,
+///   auto-commit stays before them, even if the program seeks forward.
 /// * While no record is in work, auto-commit writes the position, also after a seek or a reset.
-/// * After the program has committed a lower offset, auto-commit stays there until the next poll or move of the position.
+/// * After the program has committed a lower offset, auto-commit stays there until the next poll or
+///   move of the position.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct NextPollMode {
     pub(super) progress: WorkProgress,
@@ -52,7 +53,8 @@ impl NextPollMode {
         }
     }
 
-    /// Returns where the records of the last poll begin, unless the program has declared them all as handled.
+    /// Returns where the records of the last poll begin, unless the program has declared them all
+    /// as handled.
     pub(super) fn poll_in_work(&self, position: &ReadPosition) -> Option<FetchPosition> {
         let first = self.progress.committable(position)?;
         let end = self.progress.work_end()?;

@@ -9,9 +9,11 @@ const STEPS_BACK_MAX: usize = 8;
 
 /// The assignment, the seek and the topic that offsets belong to.
 ///
-/// An offset alone does not identify a record. The program may still hold record 9 after it has sought back, after the log was truncated, or
-/// after the partition has gone to another member and returned. So each of these events draws a new, higher [`FetchId`], and each record
-/// carries the id that was current at its delivery. An offset that the program names without a record has no id, and counts as current.
+/// An offset alone does not identify a record. The program may still hold record 9 after it has
+/// sought back, after the log was truncated, or after the partition has gone to another member and
+/// returned. So each of these events draws a new, higher [`FetchId`], and each record carries the
+/// id that was current at its delivery. An offset that the program names without a record has no
+/// id, and counts as current.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OffsetsOrigin {
     pub(super) assignment: FetchId,
@@ -22,15 +24,17 @@ pub(super) struct OffsetsOrigin {
     last_poll_end: Option<i64>,
     /// [`Uuid::ZERO`] if the topic is not known.
     pub(super) topic_id: Uuid,
-    /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was recreated.
+    /// The topic of the last delivery since `seek`. It lags behind `topic_id` when the topic was
+    /// recreated.
     delivered_topic_id: Option<Uuid>,
 }
 
-/// A time when reading went back, by a reset or by a poll that began before the end of the previous one. It supersedes the records that were
-/// delivered before it, from `offset` on.
+/// A time when reading went back, by a reset or by a poll that began before the end of the previous
+/// one. It supersedes the records that were delivered before it, from `offset` on.
 ///
-/// Suppose that a slow task holds record 109, while the program seeks back to 50, receives 50 to 59, and seeks forward to 200. Storing the
-/// old record would commit 110, and pass the new ones. The last seek does not show that, so the step back to 50 must be remembered.
+/// Suppose that a slow task holds record 109, while the program seeks back to 50, receives 50 to
+/// 59, and seeks forward to 200. Storing the old record would commit 110, and pass the new ones.
+/// The last seek does not show that, so the step back to 50 must be remembered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct StepBack {
     /// The id of the records after it.
@@ -44,7 +48,8 @@ pub(super) enum RecordAge {
     Current,
     /// The program has sought or rewound since.
     BeforeSeek,
-    /// Reading has since gone back to before this record. Earlier offsets are in work again, or belong to other records after a truncation.
+    /// Reading has since gone back to before this record. Earlier offsets are in work again, or
+    /// belong to other records after a truncation.
     Superseded,
 }
 
@@ -76,11 +81,13 @@ impl OffsetsOrigin {
     }
 
     pub(super) fn note_step_back(&mut self, id: FetchId, offset: i64) {
-        // An earlier step to the same offset or a higher one supersedes no record that this one does not.
+        // An earlier step to the same offset or a higher one supersedes no record that this one
+        // does not.
         self.steps_back.retain(|earlier| earlier.offset < offset);
         self.steps_back.push(StepBack { id, offset });
         if self.steps_back.len() > STEPS_BACK_MAX {
-            // Merging the two oldest steps supersedes more records than necessary, which can delay a commit but never skips a record.
+            // Merging the two oldest steps supersedes more records than necessary, which can delay
+            // a commit but never skips a record.
             let oldest = self.steps_back.remove(0);
             self.steps_back[0].offset = oldest.offset;
         }
@@ -114,7 +121,8 @@ impl OffsetsOrigin {
         }
     }
 
-    /// Whether the offsets can belong to this topic. Older brokers report no ids, so an unknown id matches any other.
+    /// Whether the offsets can belong to this topic. Older brokers report no ids, so an unknown id
+    /// matches any other.
     pub(super) fn is_of_topic(&self, topic_id: Uuid) -> bool {
         self.topic_id == topic_id || self.topic_id.is_zero() || topic_id.is_zero()
     }

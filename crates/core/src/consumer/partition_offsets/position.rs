@@ -5,15 +5,18 @@ use crate::consumer::FetchPosition;
 /// The position in a partition, and what is known about the group's offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct ReadPosition {
-    /// The next record to deliver. None while the start of the assignment or the target of a seek is being looked up.
+    /// The next record to deliver. None while the start of the assignment or the target of a seek
+    /// is being looked up.
     pub(super) next: Option<FetchPosition>,
-    /// Where a rewind continues: the last confirmed commit, or the start of the assignment, or the target of the last seek, whichever
-    /// happened last. It is ahead of `next` only if the program has committed an offset that it has not read yet.
+    /// Where a rewind continues: the last confirmed commit, or the start of the assignment, or the
+    /// target of the last seek, whichever happened last. It is ahead of `next` only if the program
+    /// has committed an offset that it has not read yet.
     pub(super) rewind_target: Option<FetchPosition>,
-    /// The program's last commit, until the coordinator confirms it. It stays if the commit fails, because the program has still declared
-    /// those records as handled.
+    /// The program's last commit, until the coordinator confirms it. It stays if the commit fails,
+    /// because the program has still declared those records as handled.
     pub(super) unconfirmed_commit: Option<FetchPosition>,
-    /// The offset that the group has, from the lookup of the start or from the program's last confirmed commit.
+    /// The offset that the group has, from the lookup of the start or from the program's last
+    /// confirmed commit.
     pub(super) committed: Option<i64>,
 }
 
@@ -26,12 +29,15 @@ impl ReadPosition {
 
     /// Decides where a rewind continues after a reset has moved the position.
     ///
-    /// If nothing was delivered since the rewind target, the target follows the reset. Suppose that the group has 10, which retention has
-    /// deleted, and that `latest` moves the position to 50. A rewind to 10 would cause another reset, perhaps to 60, which skips the records
-    /// 50 to 59 that the program wanted again. That does not apply while a transaction has an open batch. One reset could move the position back
-    /// to the target, and a second one forward, so that an abort would continue after the records of the batch.
+    /// If nothing was delivered since the rewind target, the target follows the reset. Suppose that
+    /// the group has 10, which retention has deleted, and that `latest` moves the position to 50. A
+    /// rewind to 10 would cause another reset, perhaps to 60, which skips the records 50 to 59 that
+    /// the program wanted again. That does not apply while a transaction has an open batch. One
+    /// reset could move the position back to the target, and a second one forward, so that an abort
+    /// would continue after the records of the batch.
     ///
-    /// Otherwise the target stays, so that the delivered records come again, unless a truncation has cut it off.
+    /// Otherwise the target stays, so that the delivered records come again, unless a truncation
+    /// has cut it off.
     pub(super) fn move_rewind_target_after_reset(
         &mut self,
         from: FetchPosition,
@@ -46,8 +52,9 @@ impl ReadPosition {
         }
     }
 
-    /// Returns how far a confirmed commit still holds, or `None` if the program waits for no commit. If the program commits 20 and then 10,
-    /// the confirmation of the first commit counts only up to 10.
+    /// Returns how far a confirmed commit still holds, or `None` if the program waits for no
+    /// commit. If the program commits 20 and then 10, the confirmation of the first commit counts
+    /// only up to 10.
     pub(super) fn confirm_commit(&mut self, confirmed: FetchPosition) -> Option<FetchPosition> {
         let last = self.unconfirmed_commit?;
         if last.offset == confirmed.offset {
@@ -56,8 +63,9 @@ impl ReadPosition {
         Some(earlier(confirmed, last))
     }
 
-    /// Returns the offset that handled records must not take a commit past, because the records from there on are still to be delivered.
-    /// An offset that the program has committed ahead of the position raises it, so that auto-commit does not undo that commit.
+    /// Returns the offset that handled records must not take a commit past, because the records
+    /// from there on are still to be delivered. An offset that the program has committed ahead of
+    /// the position raises it, so that auto-commit does not undo that commit.
     pub(super) fn commit_limit(&self) -> Option<FetchPosition> {
         later(self.next, self.rewind_target)
     }
@@ -68,7 +76,8 @@ impl ReadPosition {
     }
 }
 
-/// Returns the offset without the leader epoch. When such offsets are compared, an unknown one is lower than any other.
+/// Returns the offset without the leader epoch. When such offsets are compared, an unknown one is
+/// lower than any other.
 pub(super) fn offset_of(position: Option<FetchPosition>) -> Option<i64> {
     Some(position?.offset)
 }
@@ -79,6 +88,9 @@ pub(super) fn earlier(first: FetchPosition, second: FetchPosition) -> FetchPosit
 }
 
 /// Returns the higher position that is known, or the first of two at the same offset.
-pub(super) fn later(first: Option<FetchPosition>, second: Option<FetchPosition>) -> Option<FetchPosition> {
+pub(super) fn later(
+    first: Option<FetchPosition>,
+    second: Option<FetchPosition>,
+) -> Option<FetchPosition> {
     if offset_of(second) > offset_of(first) { second } else { first }
 }

@@ -7,12 +7,15 @@ use crate::consumer::StartAt;
 
 /// The rules of [`Handling::Transaction`](super::Handling::Transaction).
 ///
-/// * A transaction commits the position, and only that commit makes its records handled. An abort is followed by a rewind.
-/// * While the program holds a batch with records of this partition, a seek waits, and becomes part of the transaction: it takes effect
-///   after a commit, and an abort discards it. Seeking at once would erase both the offset to commit with the results, and the one to return
-///   to after an abort.
-/// * Any other seek takes effect at once. It stays ahead until a transaction has committed its target, and no record is delivered before
-///   that ([`unsaved_start`](super::PartitionOffsets::unsaved_start)).
+/// * A transaction commits the position, and only that commit makes its records handled. An abort
+///   is followed by a rewind.
+/// * While the program holds a batch with records of this partition, a seek waits, and becomes part
+///   of the transaction: it takes effect after a commit, and an abort discards it. Seeking at once
+///   would erase both the offset to commit with the results, and the one to return to after an
+///   abort.
+/// * Any other seek takes effect at once. It stays ahead until a transaction has committed its
+///   target, and no record is delivered before that
+///   ([`unsaved_start`](super::PartitionOffsets::unsaved_start)).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct TransactionMode {
     pub(super) progress: WorkProgress,
@@ -27,7 +30,8 @@ impl TransactionMode {
                 self.progress.begin_work(previous_limit, records_end);
                 self.progress.end_seek_if_reached(position);
             }
-            // One transaction may contain several polls, and the program cannot store offsets in this mode.
+            // One transaction may contain several polls, and the program cannot store offsets in
+            // this mode.
             OffsetEvent::PolledAgain | OffsetEvent::Stored { .. } => {}
             OffsetEvent::Seeking(_) => {
                 self.deferred_seek = None;
@@ -55,7 +59,8 @@ impl TransactionMode {
         self.progress.has_work()
     }
 
-    /// Notes that the program has committed or dropped its batch, so that a later seek is not part of that transaction.
+    /// Notes that the program has committed or dropped its batch, so that a later seek is not part
+    /// of that transaction.
     pub(super) fn end_batch(&mut self) {
         self.progress.end_work();
     }

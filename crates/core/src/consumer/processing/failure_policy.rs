@@ -17,12 +17,14 @@ use crate::error::{Error, ErrorKind};
 use crate::time::Instant;
 use crate::warnings::{Activity, WARNING_DELAY, WARNING_INTERVAL, Warnings};
 
-/// The longest backoff after an outage. The circuit breaker protects the dependency, so a longer backoff would only delay the recovery.
+/// The longest backoff after an outage. The circuit breaker protects the dependency, so a longer
+/// backoff would only delay the recovery.
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// The first and the longest pause between the writes of a dead letter.
 const DEAD_LETTER_BACKOFF: Duration = Duration::from_millis(100);
 const DEAD_LETTER_BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// How long records must wait for a dependency before a probe sees it. A single deadlock or a closed connection is over by then.
+/// How long records must wait for a dependency before a probe sees it. A single deadlock or a
+/// closed connection is over by then.
 const OUTAGE_PROBE_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a probe still sees that every call has failed, if no further call ends.
@@ -37,7 +39,8 @@ pub enum FailureOrigin {
     Record,
     /// A dependency is down.
     Dependency,
-    /// The call has no `handler_timeout`, and was cancelled after max.poll.interval.ms. Its cause is unknown, so no record is blamed.
+    /// The call has no `handler_timeout`, and was cancelled after max.poll.interval.ms. Its cause
+    /// is unknown, so no record is blamed.
     Stall,
     /// The handler's producer is closed, or has had a fatal error.
     EndedProducer,
@@ -67,7 +70,8 @@ struct PendingDeadLetter {
 }
 
 impl FailureHistory {
-    /// Returns the number of attempts and the handler's last error, if the record must be written as a dead letter.
+    /// Returns the number of attempts and the handler's last error, if the record must be written
+    /// as a dead letter.
     #[inline]
     pub fn dead_letter(&self) -> Option<(u32, &str)> {
         Some((self.attempts, &self.dead_letter.as_ref()?.message))
@@ -81,7 +85,8 @@ impl FailureHistory {
 /// What follows for a record after a failure.
 #[derive(Debug)]
 pub enum FailureStep {
-    /// Continue at this time: write the record's [dead letter](FailureHistory::dead_letter) if it has one, or else call the handler.
+    /// Continue at this time: write the record's [dead letter](FailureHistory::dead_letter) if it
+    /// has one, or else call the handler.
     RetryAt(Instant),
     /// End the run with this error. The record stays unfinished, so the last commit stops at it.
     GiveUp(Error),
@@ -96,14 +101,16 @@ pub struct FailureRules {
     pub attempts: u32,
     /// Without this topic, a record whose retries are exhausted ends the run.
     pub dead_letter_topic: Option<Arc<str>>,
-    /// The number of dead letters without a success in between, after which failures count as an outage. None for no limit.
+    /// The number of dead letters without a success in between, after which failures count as an
+    /// outage. None for no limit.
     pub max_dead_letters_in_a_row: Option<u32>,
 }
 
 /// The rules for the failures of one run.
 #[derive(Debug)]
 pub struct FailurePolicy {
-    /// The caller asks it before each call, and tells it which successes show the end of an outage. The policy tells it the rest.
+    /// The caller asks it before each call, and tells it which successes show the end of an outage.
+    /// The policy tells it the rest.
     pub breaker: CircuitBreaker,
     rules: FailureRules,
     limit: DeadLetterLimit,
@@ -156,7 +163,8 @@ impl FailurePolicy {
         }
     }
 
-    /// Decides what follows after a call has failed for the record at this offset. Only an outage does not use up an attempt.
+    /// Decides what follows after a call has failed for the record at this offset. Only an outage
+    /// does not use up an attempt.
     pub fn note_failure(
         &mut self,
         history: &mut FailureHistory,
@@ -179,14 +187,28 @@ impl FailurePolicy {
             tracing::info!(%partition, offset, attempts, %error, "a handler failed: retrying in {pause:?}");
 
             let cause = format_args!("attempt {attempts} at offset {offset} failed: {error}");
-            self.warnings.note_failing(Activity::Handle, partition, cause, history.failing_since(now), now);
-            let reason = format!("attempt {attempts} for offset {offset} of {partition} failed: {error}");
-            self.show_incident(history, ProcessorState::WaitingForDependency, reason, WARNING_DELAY, now);
+            self.warnings.note_failing(
+                Activity::Handle,
+                partition,
+                cause,
+                history.failing_since(now),
+                now,
+            );
+            let reason =
+                format!("attempt {attempts} for offset {offset} of {partition} failed: {error}");
+            self.show_incident(
+                history,
+                ProcessorState::WaitingForDependency,
+                reason,
+                WARNING_DELAY,
+                now,
+            );
             return FailureStep::RetryAt(now + pause);
         }
 
         let reason = match &self.rules.dead_letter_topic {
-            // If the dead letters have a producer of their own, the whole input would otherwise end up in their topic.
+            // If the dead letters have a producer of their own, the whole input would otherwise end
+            // up in their topic.
             _ if origin == FailureOrigin::EndedProducer => "all other records would fail too",
             None => "the processor has no dead-letter topic",
             // A pattern can match the dead-letter topic. The record would then circle forever.
@@ -204,7 +226,8 @@ impl FailurePolicy {
             }
         };
         let text = format!(
-            "the record at offset {offset} of {partition} failed on attempt {attempts}, and {reason}: {error}"
+            "the record at offset {offset} of {partition} failed on attempt {attempts}, and \
+             {reason}: {error}"
         );
         FailureStep::GiveUp(Error::other(text).at(partition).at_offset(offset))
     }
@@ -240,7 +263,8 @@ impl FailurePolicy {
                     now,
                 );
             }
-            // A restart would allow as many dead letters again. So this state must not fail a liveness probe.
+            // A restart would allow as many dead letters again. So this state must not fail a
+            // liveness probe.
             FailureOrigin::Unknown | FailureOrigin::Record | FailureOrigin::EndedProducer => {
                 let reason = format!("{}. Most recently, {failure}", self.limit.explain());
                 self.limit.warn(&reason, now);
@@ -260,17 +284,25 @@ impl FailurePolicy {
     }
 
     /// Notes a failure that is no outage.
-    pub(super) fn note_blame(&mut self, history: &mut FailureHistory, error: &dyn Display, now: Instant) {
-        // If the same records hit an outage last time and have now got past it, the dependency is back. The failure of any other record
-        // proves nothing, because it may fail before it makes a call.
+    pub(super) fn note_blame(
+        &mut self,
+        history: &mut FailureHistory,
+        error: &dyn Display,
+        now: Instant,
+    ) {
+        // If the same records hit an outage last time and have now got past it, the dependency is
+        // back. The failure of any other record proves nothing, because it may fail before it makes
+        // a call.
         if std::mem::take(&mut history.outages) > 0 {
             self.breaker.note_success();
             history.incident = None;
         }
 
-        // A slow handler or a quiet topic can take hours to reach the limit of dead letters, and a probe should not have to wait for that.
-        // So it sees failures that continue for ten seconds without a success. They fade after a quiet time, because a few bad records may
-        // have been the last ones in the topic. That time must outlast the next call, which may be as slow as this one.
+        // A slow handler or a quiet topic can take hours to reach the limit of dead letters, and a
+        // probe should not have to wait for that. So it sees failures that continue for ten seconds
+        // without a success. They fade after a quiet time, because a few bad records may have been
+        // the last ones in the topic. That time must outlast the next call, which may be as slow as
+        // this one.
         let since = self.failure_streak.as_ref().map_or(now, |streak| streak.report.since);
         let delay = if now >= since + WARNING_DELAY { Duration::ZERO } else { Duration::MAX };
         let expires_at = now + (now - history.called_at) + STREAK_QUIET_TIME;
@@ -295,8 +327,9 @@ impl FailurePolicy {
 
     /// Decides what follows after the dead letter of the record at this offset was not written.
     ///
-    /// Even a refusal that no retry can cure by itself is retried, because an operator can grant the permission or raise the topic's limit.
-    /// Ending the run would pass the record to the next instance, which would end too.
+    /// Even a refusal that no retry can cure by itself is retried, because an operator can grant
+    /// the permission or raise the topic's limit. Ending the run would pass the record to the next
+    /// instance, which would end too.
     pub fn note_failed_write(
         &mut self,
         history: &mut FailureHistory,
@@ -307,7 +340,8 @@ impl FailurePolicy {
         let Some(pending) = &mut history.dead_letter else { return FailureStep::GiveUp(error) };
         let topic = self.rules.dead_letter_topic.as_deref().unwrap_or_default();
         let context = format!(
-            "the record at offset {offset} of {partition} failed ({}), and cannot be written to the dead-letter topic `{topic}`",
+            "the record at offset {offset} of {partition} failed ({}), and cannot be written to \
+             the dead-letter topic `{topic}`",
             pending.message
         );
         let has_producer_ended = error.is_fatal() || error.kind() == ErrorKind::Closed;
@@ -322,7 +356,13 @@ impl FailurePolicy {
         let cause = format_args!("the record at offset {offset} waits: {error}");
         self.warnings.note_failing(Activity::DeadLetter, partition, cause, pending.created_at, now);
         let reason = format!("{context}: {error}");
-        self.show_incident(history, ProcessorState::WaitingForDependency, reason, Duration::ZERO, now);
+        self.show_incident(
+            history,
+            ProcessorState::WaitingForDependency,
+            reason,
+            Duration::ZERO,
+            now,
+        );
         FailureStep::RetryAt(now + pause)
     }
 }

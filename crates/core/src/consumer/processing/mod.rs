@@ -1,8 +1,9 @@
 //! Decisions for running an application's handlers on the records of a group.
 //!
-//! Kafka's client has no counterpart. The client's `processor` module drives these types. The [`ReaderSet`] decides when a partition is
-//! committed and given up, and the [`FailurePolicy`] decides what follows when a handler fails. The
-//! [`Batcher`] uses both for batch handlers. The [`ProcessorWatch`] shows the running calls and the failures to the driver and to probes.
+//! Kafka's client has no counterpart. The client's `processor` module drives these types. The
+//! [`ReaderSet`] decides when a partition is committed and given up, and the [`FailurePolicy`]
+//! decides what follows when a handler fails. The [`Batcher`] uses both for batch handlers. The
+//! [`ProcessorWatch`] shows the running calls and the failures to the driver and to probes.
 
 mod batcher;
 mod circuit_breaker;

@@ -10,7 +10,8 @@ use crate::time::Instant;
 
 /// The pause before the last commit of a partition is sent again.
 const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
-/// The shortest commit interval. With an interval of 0, commits without offsets would follow each other without a pause.
+/// The shortest commit interval. With an interval of 0, commits without offsets would follow each
+/// other without a pause.
 const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// A partition with a reader. Its index is used again after the reader is released.
@@ -32,7 +33,8 @@ pub struct CommitRules {
 
 impl CommitRules {
     fn next_commit_at(self, now: Instant) -> Instant {
-        self.commit_interval.map_or(Instant::FAR_FUTURE, |interval| now + interval.max(COMMIT_INTERVAL_MIN))
+        self.commit_interval
+            .map_or(Instant::FAR_FUTURE, |interval| now + interval.max(COMMIT_INTERVAL_MIN))
     }
 }
 
@@ -71,17 +73,19 @@ enum ReaderPhase {
     Draining {
         deadline: Instant,
     },
-    /// The work has ended. The last commit is sent at `send_at`, which is in the far future while a commit is in flight.
+    /// The work has ended. The last commit is sent at `send_at`, which is in the far future while a
+    /// commit is in flight.
     Committing {
         send_at: Instant,
         deadline: Instant,
     },
-    /// The reader is dropped when the partition is revoked, or when the run ends. If it were dropped earlier, the partition would get a new
-    /// reader.
+    /// The reader is dropped when the partition is revoked, or when the run ends. If it were
+    /// dropped earlier, the partition would get a new reader.
     Done,
 }
 
-/// A partition with a reader. It is read, then drained, then committed, and then released. A lost one is released at once.
+/// A partition with a reader. It is read, then drained, then committed, and then released. A lost
+/// one is released at once.
 #[derive(Debug)]
 pub struct ReaderState<W> {
     /// The partition.
@@ -98,7 +102,8 @@ impl<W> ReaderState<W> {
         self.phase == ReaderPhase::Reading
     }
 
-    /// Returns the time by which the owner must call [`ReaderSet::end_drain`], if the partition is being drained.
+    /// Returns the time by which the owner must call [`ReaderSet::end_drain`], if the partition is
+    /// being drained.
     pub fn drain_deadline(&self) -> Option<Instant> {
         if let ReaderPhase::Draining { deadline } = self.phase { Some(deadline) } else { None }
     }
@@ -142,7 +147,8 @@ impl<W> ReaderSet<W> {
         let rules = self.rules;
         match event {
             ReaderEvent::Assigned(id, partition) => {
-                let phase = if self.is_stopping() { ReaderPhase::Done } else { ReaderPhase::Reading };
+                let phase =
+                    if self.is_stopping() { ReaderPhase::Done } else { ReaderPhase::Reading };
                 self.readers.resize_with(self.readers.len().max(id.0 + 1), || None);
                 self.readers[id.0] =
                     Some(ReaderState { partition, work: new_work(), phase, is_revoked: false });
@@ -162,7 +168,10 @@ impl<W> ReaderSet<W> {
             }
             ReaderEvent::Committed(result) => {
                 self.is_commit_in_flight = false;
-                if result.as_ref().is_err_and(|error| CommitFailure::of(error) == CommitFailure::Permanent) {
+                if result
+                    .as_ref()
+                    .is_err_and(|error| CommitFailure::of(error) == CommitFailure::Permanent)
+                {
                     self.stop(result, now);
                 }
             }
@@ -180,18 +189,21 @@ impl<W> ReaderSet<W> {
             CommitFailure::Temporary => {
                 reader.phase = ReaderPhase::Committing { send_at: now + COMMIT_BACKOFF, deadline };
             }
-            CommitFailure::PartitionGone => tracing::warn!(%error, "the last commit of a partition failed"),
+            CommitFailure::PartitionGone => {
+                tracing::warn!(%error, "the last commit of a partition failed")
+            }
             CommitFailure::Permanent => self.stop(Err(error), now),
         }
     }
 
-    /// Makes a commit due at the first poll of a partition. The group may have no offset for it yet, and after a crash,
-    /// auto.offset.reset=latest would then skip the polled records.
+    /// Makes a commit due at the first poll of a partition. The group may have no offset for it
+    /// yet, and after a crash, auto.offset.reset=latest would then skip the polled records.
     pub fn note_first_poll(&mut self, now: Instant) {
         self.commit_due_at = now;
     }
 
-    /// Ends the run because a poll has failed, unless the broker only could not read its log. The consumer then fetches the offset again.
+    /// Ends the run because a poll has failed, unless the broker only could not read its log. The
+    /// consumer then fetches the offset again.
     pub fn fail_poll(&mut self, error: Error, now: Instant) {
         if error.kind() == ErrorKind::Corrupt && error.is_retriable() {
             tracing::warn!(%error, "a fetch failed: the processor waits for the next one");
@@ -218,11 +230,13 @@ impl<W> ReaderSet<W> {
     pub fn end_drain(&mut self, id: ReaderId, now: Instant) {
         let rules = self.rules;
         let Some(reader) = self.get_mut(id) else { return };
-        let timeout = if reader.is_revoked { rules.revoked_commit_timeout } else { rules.commit_timeout };
+        let timeout =
+            if reader.is_revoked { rules.revoked_commit_timeout } else { rules.commit_timeout };
         reader.phase = ReaderPhase::Committing { send_at: now, deadline: now + timeout };
     }
 
-    /// Passes the actions that are due to `run`. The owner must first have ended the work on lost partitions, because they are released.
+    /// Passes the actions that are due to `run`. The owner must first have ended the work on lost
+    /// partitions, because they are released.
     pub fn advance(&mut self, now: Instant, mut run: impl FnMut(ReaderAction)) {
         for id in self.ids() {
             let Some(reader) = self.get_mut(id) else { continue };
@@ -230,8 +244,9 @@ impl<W> ReaderSet<W> {
                 ReaderPhase::Committing { deadline, .. } if now >= deadline => {
                     reader.phase = ReaderPhase::Done;
                     let partition = &reader.partition;
-                    let text =
-                        format!("the coordinator did not confirm the last commit of {partition} in time");
+                    let text = format!(
+                        "the coordinator did not confirm the last commit of {partition} in time"
+                    );
                     let error = Error::new(ErrorKind::Timeout, text).at(partition);
                     if reader.is_revoked {
                         tracing::warn!(%error, "finished records may be redelivered");
@@ -240,7 +255,8 @@ impl<W> ReaderSet<W> {
                     }
                 }
                 ReaderPhase::Committing { send_at, deadline } if now >= send_at => {
-                    reader.phase = ReaderPhase::Committing { send_at: Instant::FAR_FUTURE, deadline };
+                    reader.phase =
+                        ReaderPhase::Committing { send_at: Instant::FAR_FUTURE, deadline };
                     run(ReaderAction::CommitLast(id));
                 }
                 _ => {}
@@ -297,7 +313,8 @@ impl CommitFailure {
             (ErrorKind::UnknownTopic | ErrorKind::Closed, _) | (ErrorKind::CommitFailed, None) => {
                 Self::PartitionGone
             }
-            // These errors may concern only an earlier membership. If not, the member loses its partitions, or its poll fails.
+            // These errors may concern only an earlier membership. If not, the member loses its
+            // partitions, or its poll fails.
             (ErrorKind::RebalanceInProgress | ErrorKind::CommitFailed | ErrorKind::Fenced, _)
             | (_, Some(ErrorCode::GROUP_ID_NOT_FOUND)) => Self::Temporary,
             _ if error.is_retriable() => Self::Temporary,

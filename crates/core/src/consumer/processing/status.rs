@@ -18,12 +18,15 @@ use crate::time::Instant;
 pub enum ProcessorState {
     /// It checks its dead-letter topic, or joins its group for the first time.
     Starting,
-    /// It handles records, or waits for new ones. A member to which the group has assigned no partition is working too.
+    /// It handles records, or waits for new ones. A member to which the group has assigned no
+    /// partition is working too.
     Working,
-    /// Records wait for something that a restart does not repair: a dependency of the handler, the dead-letter topic, or Kafka
-    /// itself. A processor that has reached its limit of dead letters is in this state too.
+    /// Records wait for something that a restart does not repair: a dependency of the handler, the
+    /// dead-letter topic, or Kafka itself. A processor that has reached its limit of dead letters
+    /// is in this state too.
     WaitingForDependency,
-    /// A call of the handler has lasted longer than max.poll.interval.ms, or the processor's task has not run for that long.
+    /// A call of the handler has lasted longer than max.poll.interval.ms, or the processor's task
+    /// has not run for that long.
     Stuck,
     /// The run has ended or was dropped.
     Stopped,
@@ -54,12 +57,14 @@ pub struct StatusReport {
 
 /// Trouble that keeps records from being finished.
 ///
-/// The owner of the failing records holds their incident in an `Arc`, and the watch only has a weak reference. So an incident ends with its
-/// records, whether they succeed, become dead letters or move to another member, and no path can forget to clear it.
+/// The owner of the failing records holds their incident in an `Arc`, and the watch only has a weak
+/// reference. So an incident ends with its records, whether they succeed, become dead letters or
+/// move to another member, and no path can forget to clear it.
 #[derive(Debug)]
 pub(super) struct Incident {
     pub(super) report: StatusReport,
-    /// How long the trouble must last before a probe sees it. Otherwise each retry would take the service out of its load balancer.
+    /// How long the trouble must last before a probe sees it. Otherwise each retry would take the
+    /// service out of its load balancer.
     pub(super) delay: Duration,
     /// When it ends by itself.
     pub(super) expires_at: Instant,
@@ -67,8 +72,17 @@ pub(super) struct Incident {
 
 impl Incident {
     /// Creates an incident that lasts until it is dropped.
-    pub(super) fn new(state: ProcessorState, reason: String, since: Instant, delay: Duration) -> Self {
-        Self { report: StatusReport { state, reason, since }, delay, expires_at: Instant::FAR_FUTURE }
+    pub(super) fn new(
+        state: ProcessorState,
+        reason: String,
+        since: Instant,
+        delay: Duration,
+    ) -> Self {
+        Self {
+            report: StatusReport { state, reason, since },
+            delay,
+            expires_at: Instant::FAR_FUTURE,
+        }
     }
 
     pub(super) fn is_visible(&self, now: Instant) -> bool {

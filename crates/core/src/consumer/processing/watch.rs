@@ -1,8 +1,9 @@
 //! [`ProcessorWatch`]: lets the driver and the probes see what the task of a processor is doing.
 //!
-//! A processor's loop cannot report its own stall, because a handler that blocks the thread stops the loop too. So the loop writes down
-//! each call *before* it polls it, and others read that: the driver, which warns about long calls and leaves the group if the loop stands
-//! still, and the application's probes. Both kinds of handlers use this in the same way.
+//! A processor's loop cannot report its own stall, because a handler that blocks the thread stops
+//! the loop too. So the loop writes down each call *before* it polls it, and others read that: the
+//! driver, which warns about long calls and leaves the group if the loop stands still, and the
+//! application's probes. Both kinds of handlers use this in the same way.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -79,33 +80,38 @@ impl fmt::Display for CallRecords<'_> {
 pub struct CallLimits {
     /// The limit for the handler's own work, and separately for each call to a dependency.
     pub handler_timeout: Option<Duration>,
-    /// The consumer's max.poll.interval.ms. It limits a whole call if there is no `handler_timeout`.
+    /// The consumer's max.poll.interval.ms. It limits a whole call if there is no
+    /// `handler_timeout`.
     pub max_poll_interval: Duration,
 }
 
 impl CallLimits {
-    /// Returns the time after which a call causes a warning. A long `handler_timeout` shows that long calls are expected.
+    /// Returns the time after which a call causes a warning. A long `handler_timeout` shows that
+    /// long calls are expected.
     fn slow_after(self) -> Duration {
         let usual = WARNING_DELAY.min(self.max_poll_interval / 2);
         usual.max(self.handler_timeout.unwrap_or_default() / 2)
     }
 
-    /// Returns the time after which a call that is still running counts as stuck. A `handler_timeout` has two clocks, so even a handler that
-    /// calls its dependency only once may take twice that time.
+    /// Returns the time after which a call that is still running counts as stuck. A
+    /// `handler_timeout` has two clocks, so even a handler that calls its dependency only once may
+    /// take twice that time.
     fn stuck_after(self) -> Duration {
         self.max_poll_interval.max(self.handler_timeout.unwrap_or_default().saturating_mul(2))
     }
 
     /// Returns how often the loop must run, even if it has nothing to do.
     pub fn check_interval(self) -> Duration {
-        (self.max_poll_interval / CHECKS_PER_POLL_INTERVAL).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
+        (self.max_poll_interval / CHECKS_PER_POLL_INTERVAL)
+            .clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)
     }
 }
 
 /// What the driver knows about the membership and the fetches.
 #[derive(Debug)]
 pub(crate) struct GroupContact {
-    /// Whether the group has accepted the consumer. A consumer with assigned partitions needs no acceptance.
+    /// Whether the group has accepted the consumer. A consumer with assigned partitions needs no
+    /// acceptance.
     pub(crate) is_member: bool,
     /// When the first of the heartbeats was due that have no response.
     pub(crate) unanswered_since: Option<Instant>,
@@ -177,11 +183,13 @@ impl WatchedLoop {
         let seconds = (now - self.ran_at).as_secs_f64();
         match self.polled_call.and_then(|index| self.calls.get(index)) {
             Some(call) => format!(
-                "the call for {} has blocked the processor's thread for {seconds:.1} s: move blocking work to `spawn_blocking`",
+                "the call for {} has blocked the processor's thread for {seconds:.1} s: move \
+                 blocking work to `spawn_blocking`",
                 CallRecords(&call.records)
             ),
             None => format!(
-                "the processor's task has not run for {seconds:.1} s: other code blocks its thread, or no longer polls its future"
+                "the processor's task has not run for {seconds:.1} s: other code blocks its \
+                 thread, or no longer polls its future"
             ),
         }
     }
@@ -201,7 +209,8 @@ enum Membership {
     RejoiningSince(Instant),
 }
 
-/// When the driver may warn again. Each kind has its own time, so that a slow call does not hide a blocked thread.
+/// When the driver may warn again. Each kind has its own time, so that a slow call does not hide a
+/// blocked thread.
 #[derive(Debug, Default)]
 struct NextWarnings {
     stall_at: Instant,
@@ -221,7 +230,8 @@ struct WatchState {
     next_warnings: NextWarnings,
 }
 
-/// The state that the task of a processor shares with the driver and with probes. No other lock is taken while its lock is held.
+/// The state that the task of a processor shares with the driver and with probes. No other lock is
+/// taken while its lock is held.
 #[derive(Debug)]
 pub struct ProcessorWatch(Mutex<WatchState>);
 
@@ -242,7 +252,8 @@ impl Default for ProcessorWatch {
 
 /// The side of the processor's task.
 impl ProcessorWatch {
-    /// Notes that the run begins. From now on, the task must call [`note_turn`](Self::note_turn) in each [`CallLimits::check_interval`].
+    /// Notes that the run begins. From now on, the task must call [`note_turn`](Self::note_turn) in
+    /// each [`CallLimits::check_interval`].
     pub fn begin_run(&self, limits: CallLimits, now: Instant) {
         let watched = WatchedLoop { limits, ran_at: now, calls: Vec::new(), polled_call: None };
         self.0.lock().phase = RunPhase::Running(watched);
@@ -265,9 +276,15 @@ impl ProcessorWatch {
         self.update_loop(|watched| watched.ran_at = now);
     }
 
-    /// Notes that a call starts, and is polled for the first time. `index` is small, and no other running call has it.
+    /// Notes that a call starts, and is polled for the first time. `index` is small, and no other
+    /// running call has it.
     #[inline]
-    pub fn begin_call(&self, index: usize, records: impl IntoIterator<Item = OffsetRange>, now: Instant) {
+    pub fn begin_call(
+        &self,
+        index: usize,
+        records: impl IntoIterator<Item = OffsetRange>,
+        now: Instant,
+    ) {
         self.update_loop(|watched| {
             if index >= watched.calls.len() {
                 watched.calls.resize_with(index + 1, WatchedCall::default);
@@ -276,7 +293,12 @@ impl ProcessorWatch {
             let mut reused = std::mem::take(&mut call.records);
             reused.clear();
             reused.extend(records);
-            *call = WatchedCall { records: reused, started_at: now, polled_at: now, ..Default::default() };
+            *call = WatchedCall {
+                records: reused,
+                started_at: now,
+                polled_at: now,
+                ..Default::default()
+            };
 
             watched.polled_call = Some(index);
             watched.ran_at = now;
@@ -338,7 +360,8 @@ impl ProcessorWatch {
 
 /// The side of the driver and of the probes.
 impl ProcessorWatch {
-    /// Returns when the processor's task last ran. That replaces the end of the last poll for max.poll.interval.ms. None outside of a run.
+    /// Returns when the processor's task last ran. That replaces the end of the last poll for
+    /// max.poll.interval.ms. None outside of a run.
     pub(crate) fn ran_at(&self) -> Option<Instant> {
         match &self.0.lock().phase {
             RunPhase::Running(watched) => Some(watched.ran_at),
@@ -349,12 +372,15 @@ impl ProcessorWatch {
     /// Returns an explanation if the processor's task has not run for max.poll.interval.ms.
     pub(crate) fn describe_stall(&self, now: Instant) -> Option<String> {
         match &self.0.lock().phase {
-            RunPhase::Running(watched) if watched.is_stalled(now) => Some(watched.describe_stall(now)),
+            RunPhase::Running(watched) if watched.is_stalled(now) => {
+                Some(watched.describe_stall(now))
+            }
             _ => None,
         }
     }
 
-    /// Notes the state of the membership, and warns about a call or a turn that takes long. Returns when the next check is due.
+    /// Notes the state of the membership, and warns about a call or a turn that takes long. Returns
+    /// when the next check is due.
     pub(crate) fn check(&self, contact: GroupContact, now: Instant) -> Instant {
         let mut state = self.0.lock();
         state.note_contact(contact, now);
@@ -398,7 +424,8 @@ impl WatchState {
         let RunPhase::Running(watched) = &self.phase else { return None };
         let slow_after = watched.limits.slow_after();
 
-        // While the task stands still, all of its calls are slow. The one that blocks the thread is the one to name.
+        // While the task stands still, all of its calls are slow. The one that blocks the thread is
+        // the one to name.
         if now >= watched.ran_at + slow_after {
             if now < self.next_warnings.stall_at {
                 return None;
@@ -410,7 +437,8 @@ impl WatchState {
         if now < self.next_warnings.slow_call_at {
             return None;
         }
-        let slow_calls = || watched.running_calls().filter(|call| now >= call.started_at + slow_after);
+        let slow_calls =
+            || watched.running_calls().filter(|call| now >= call.started_at + slow_after);
         let oldest = slow_calls().min_by_key(|call| call.started_at)?;
         self.next_warnings.slow_call_at = now + WARNING_INTERVAL;
         Some(match slow_calls().count() {
@@ -425,7 +453,11 @@ impl WatchState {
             return report;
         }
         let since = *self.working_since.get_or_insert(now);
-        StatusReport { state: ProcessorState::Working, reason: "no records are held up".to_owned(), since }
+        StatusReport {
+            state: ProcessorState::Working,
+            reason: "no records are held up".to_owned(),
+            since,
+        }
     }
 
     /// Returns the most serious reason why the processor is not working.
@@ -443,16 +475,25 @@ impl WatchState {
         };
         if watched.is_stalled(now) {
             let reason = watched.describe_stall(now);
-            return Some(StatusReport { state: ProcessorState::Stuck, reason, since: watched.ran_at });
+            return Some(StatusReport {
+                state: ProcessorState::Stuck,
+                reason,
+                since: watched.ran_at,
+            });
         }
 
-        // `Stuck` comes first, and then the trouble that began first, because later trouble is often its consequence.
+        // `Stuck` comes first, and then the trouble that began first, because later trouble is
+        // often its consequence.
         let rank = |state: ProcessorState, since: Instant| (state != ProcessorState::Stuck, since);
         let of_call = watched
             .running_calls()
             .filter_map(|call| Some((call.state(watched.limits, now)?, call)))
             .min_by_key(|(state, call)| rank(*state, call.started_at))
-            .map(|(state, call)| StatusReport { state, reason: call.describe(now), since: call.started_at });
+            .map(|(state, call)| StatusReport {
+                state,
+                reason: call.describe(now),
+                since: call.started_at,
+            });
         let of_incident = self
             .incidents
             .iter()
@@ -472,7 +513,9 @@ impl WatchState {
             since,
         };
         match (self.membership, self.unanswered_since) {
-            (Membership::NeverJoined, _) => Some(starting("the consumer has not joined its group yet")),
+            (Membership::NeverJoined, _) => {
+                Some(starting("the consumer has not joined its group yet"))
+            }
             (_, Some(since)) if now >= since + WARNING_DELAY => {
                 Some(waiting("the group's coordinator does not answer heartbeats", since))
             }
@@ -481,7 +524,8 @@ impl WatchState {
                 since,
             )),
             (Membership::Joined, _) => {
-                let failing = self.failing_read.as_ref().filter(|failing| now < failing.expires_at)?;
+                let failing =
+                    self.failing_read.as_ref().filter(|failing| now < failing.expires_at)?;
                 Some(waiting(&failing.text, failing.since))
             }
         }
@@ -490,5 +534,9 @@ impl WatchState {
 
 /// The origin of the clock is the time at which the consumer was built.
 fn starting(reason: &str) -> StatusReport {
-    StatusReport { state: ProcessorState::Starting, reason: reason.to_owned(), since: Instant::ORIGIN }
+    StatusReport {
+        state: ProcessorState::Starting,
+        reason: reason.to_owned(),
+        since: Instant::ORIGIN,
+    }
 }

@@ -46,7 +46,8 @@ impl WorkCounts {
         #[rustfmt::skip]
         let rows = [
             ("records-in-progress", Gauge, self.in_work as f64, "Records whose handlers are running."),
-            ("records-waiting", Gauge, waiting as f64, "Records that wait for an earlier record with their key, a free handler, a retry or a dead-letter write."),
+            ("records-waiting", Gauge, waiting as f64, "Records that wait for an earlier record with their key, a free handler, a retry \
+                or a dead-letter write."),
             ("oldest-record-age-ms", Gauge, oldest_age, "Milliseconds since the oldest unfinished record began to wait; 0 without one."),
             ("partitions-paused", Gauge, self.paused_partitions as f64, "Partitions that pause, because too many of their records wait."),
             ("circuit-breaker-open", Gauge, f64::from(self.is_breaker_open), "1 while calls are limited because a dependency is unavailable; otherwise 0."),

@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use milena_protocol::ErrorCode;
 
-use super::locked_record::{AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage};
+use super::locked_record::{
+    AcknowledgeType, LockPeriod, LockSource, LockedRecord, RecordLock, RecordStage,
+};
 use crate::cluster::TopicPartition;
 use crate::error::{Advice, Error, ErrorKind};
 use crate::network::RequestFailure;
 use crate::time::Instant;
 
-/// The maximum number of ranges of unconfirmed offsets per partition. Only a commit collects them, so without a limit they would pile up in
-/// an application that never commits.
+/// The maximum number of ranges of unconfirmed offsets per partition. Only a commit collects them,
+/// so without a limit they would pile up in an application that never commits.
 const UNCONFIRMED_RANGES_MAX: usize = 1_000;
 
 /// The results of the acknowledgements since the last commit.
@@ -42,7 +44,8 @@ impl UnconfirmedOffsets {
             _ => ("", None),
         };
         let text = format!(
-            "acknowledgements of {partition} failed, so records from offset {first} to {last} may be processed twice: {error}{remedy}"
+            "acknowledgements of {partition} failed, so records from offset {first} to {last} may \
+             be processed twice: {error}{remedy}"
         );
         Error::new(ErrorKind::CommitFailed, text)
             .with_code(error.code())
@@ -93,10 +96,12 @@ impl Acknowledgement {
         self.last.abs_diff(self.first) as f64 + 1.0
     }
 
-    /// Returns why this acknowledgement must not be sent, if its lock was lost or has expired. Sending it would make the broker reject all
-    /// acknowledgements for its partition in the request.
+    /// Returns why this acknowledgement must not be sent, if its lock was lost or has expired.
+    /// Sending it would make the broker reject all acknowledgements for its partition in the
+    /// request.
     pub(super) fn lock_error(&self, now: Instant) -> Option<Error> {
-        let expiry = || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
+        let expiry =
+            || (now >= self.deadline).then(|| Error::from_code(ErrorCode::INVALID_RECORD_STATE));
         self.source.loss.get().cloned().or_else(expiry)
     }
 
@@ -108,7 +113,8 @@ impl Acknowledgement {
     }
 }
 
-/// All acknowledgements without a result. Their number is bounded, because brokers limit the number of acquired records.
+/// All acknowledgements without a result. Their number is bounded, because brokers limit the number
+/// of acquired records.
 #[derive(Debug, Default)]
 pub(super) struct Acknowledgements {
     pending: BTreeMap<u64, Acknowledgement>,
@@ -132,7 +138,8 @@ impl Acknowledgements {
                 last.last = new.last;
             }
             _ => {
-                self.pending.insert(self.next_number, Acknowledgement { number: self.next_number, ..new });
+                self.pending
+                    .insert(self.next_number, Acknowledgement { number: self.next_number, ..new });
                 self.next_number += 1;
             }
         }
@@ -160,7 +167,8 @@ impl Acknowledgements {
 
     /// Plans a renewal after half of the lock, if the record needs one.
     pub(super) fn schedule_renewal(&mut self, record: &LockedRecord, lock: &mut RecordLock) {
-        let is_needed = lock.stage != RecordStage::Acknowledged && lock.keep_until > lock.period.deadline();
+        let is_needed =
+            lock.stage != RecordStage::Acknowledged && lock.keep_until > lock.period.deadline();
         if is_needed && !lock.is_renewing && lock.timer.is_none() {
             let timer = (lock.period.began_at + lock.period.timeout / 2, self.next_number);
             self.next_number += 1;
@@ -172,7 +180,8 @@ impl Acknowledgements {
         self.timers.keys().next().map_or(Instant::FAR_FUTURE, |(at, _)| *at)
     }
 
-    /// Returns the new acknowledgements, including the renewals that are due. The driver must complete each of them.
+    /// Returns the new acknowledgements, including the renewals that are due. The driver must
+    /// complete each of them.
     pub(super) fn take_new(&mut self, now: Instant) -> Vec<Acknowledgement> {
         while let Some(timer) = self.timers.first_entry().filter(|timer| timer.key().0 <= now) {
             let record = timer.remove();
@@ -191,7 +200,8 @@ impl Acknowledgements {
             if let Ok(period) = result {
                 lock.period = period;
                 self.schedule_renewal(record, &mut lock);
-                self.returning.extend((lock.stage == RecordStage::Returning).then(|| record.clone()));
+                self.returning
+                    .extend((lock.stage == RecordStage::Returning).then(|| record.clone()));
             }
         }
         self.results.entry(ended.source.partition.clone()).or_insert(Ok(()));
@@ -208,13 +218,18 @@ impl Acknowledgements {
         self.add_failure(record.partition(), offset..=offset, RequestFailure::Closed.into());
     }
 
-    fn add_failure(&mut self, partition: &TopicPartition, failed: RangeInclusive<i64>, error: Error) {
+    fn add_failure(
+        &mut self,
+        partition: &TopicPartition,
+        failed: RangeInclusive<i64>,
+        error: Error,
+    ) {
         match self.results.entry(partition.clone()).or_insert(Ok(())) {
             known @ Ok(()) => *known = Err(UnconfirmedOffsets { error, offsets: vec![failed] }),
             Err(UnconfirmedOffsets { offsets, .. }) => {
                 let is_full = offsets.len() >= UNCONFIRMED_RANGES_MAX;
-                let joined =
-                    offsets.pop_if(|last| is_full || last.end().checked_add(1) == Some(*failed.start()));
+                let joined = offsets
+                    .pop_if(|last| is_full || last.end().checked_add(1) == Some(*failed.start()));
                 let (first, last) = joined.unwrap_or_else(|| failed.clone()).into_inner();
                 offsets.push(first.min(*failed.start())..=last.max(*failed.end()));
             }

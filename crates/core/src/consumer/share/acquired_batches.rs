@@ -13,7 +13,8 @@ use crate::consumer::{DECOMPRESSED_MAX, leader_epoch_of};
 use crate::error::Error;
 use crate::sync::Mutex;
 
-/// Batches with the offsets in them that are locked for this member. The application's thread decodes them.
+/// Batches with the offsets in them that are locked for this member. The application's thread
+/// decodes them.
 #[derive(Debug)]
 pub(super) struct AcquiredBatches {
     pub(super) source: Arc<LockSource>,
@@ -47,7 +48,8 @@ impl AcquiredBatches {
     ) -> Self {
         ranges.sort_by_key(|range| range.first_offset);
         let (mut next, mut count) = (0, 0);
-        // Drop invalid ranges, because a faulty broker could send ranges that overlap or run backwards.
+        // Drop invalid ranges, because a faulty broker could send ranges that overlap or run
+        // backwards.
         ranges.retain_mut(|range| {
             range.first_offset = range.first_offset.max(next);
             let is_valid = (range.first_offset..i64::MAX).contains(&range.last_offset);
@@ -83,7 +85,8 @@ impl AcquiredBatches {
                 _ => (AcknowledgeType::Release, self.decode_batch(&batch, &mut decoded)),
             };
             if let Err(error) = result {
-                // The last offset in a damaged header may be wrong. We must not let it make us reject the records of later batches.
+                // The last offset in a damaged header may be wrong. We must not let it make us
+                // reject the records of later batches.
                 let end = match batches.clone().next() {
                     Some(Ok(next @ AnyRecordBatch::Current(_))) => next.base_offset(),
                     _ => batch.next_offset(),
@@ -91,7 +94,8 @@ impl AcquiredBatches {
                 self.fail_to(end, kind, &error, &mut decoded);
             }
         }
-        // The leader never delivers a gap again, so offsets in unreadable bytes must not count as gaps.
+        // The leader never delivers a gap again, so offsets in unreadable bytes must not count as
+        // gaps.
         if !batches.remaining().is_empty()
             && let Err(error) = AnyRecordBatch::parse(&mut batches.remaining().clone())
         {
@@ -114,7 +118,8 @@ impl AcquiredBatches {
         for record in batch.records(DECOMPRESSED_MAX)? {
             let record = record?;
             let payload: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
-            decoded.inflated += size_of::<AcquiredRecord>() + payload + record.headers.encoded_len();
+            decoded.inflated +=
+                size_of::<AcquiredRecord>() + payload + record.headers.encoded_len();
             self.skip_to(record.offset, AcknowledgeType::Gap, decoded);
             if let Some(range) = self.take_before(record.offset.saturating_add(1)) {
                 decoded.records.push(AcquiredRecord {
@@ -144,7 +149,12 @@ impl AcquiredBatches {
     fn skip_to(&mut self, end: i64, kind: AcknowledgeType, decoded: &mut DecodedBatches) {
         while let Some(range) = self.take_before(end) {
             let offsets = range.first_offset..=range.last_offset;
-            decoded.acknowledgements.push(Acknowledgement::new(&self.source, offsets, kind, self.period));
+            decoded.acknowledgements.push(Acknowledgement::new(
+                &self.source,
+                offsets,
+                kind,
+                self.period,
+            ));
         }
     }
 
@@ -156,7 +166,11 @@ impl AcquiredBatches {
         decoded: &mut DecodedBatches,
     ) {
         if let Some(range) = self.ranges.front().filter(|range| range.first_offset < end) {
-            decoded.errors.push(Error::of_records(&self.source.partition, range.first_offset, error));
+            decoded.errors.push(Error::of_records(
+                &self.source.partition,
+                range.first_offset,
+                error,
+            ));
         }
         self.skip_to(end, kind, decoded);
     }

@@ -73,7 +73,8 @@ pub(super) enum RecordStage {
 pub(super) struct RecordLock {
     pub(super) stage: RecordStage,
     pub(super) period: LockPeriod,
-    /// Whether the application has failed to deserialize the record. Without an acknowledgement, it is released.
+    /// Whether the application has failed to deserialize the record. Without an acknowledgement, it
+    /// is released.
     pub(super) is_unreadable: bool,
     /// Whether a renewal is queued or in flight.
     pub(super) is_renewing: bool,
@@ -118,7 +119,8 @@ impl AcquiredRecord {
         &self.source.partition
     }
 
-    /// The earliest time at which the lock can expire. It can be lost sooner, together with its session or leader.
+    /// The earliest time at which the lock can expire. It can be lost sooner, together with its
+    /// session or leader.
     pub fn deadline(&self) -> Instant {
         self.lock.lock().period.deadline()
     }
@@ -129,7 +131,8 @@ impl AcquiredRecord {
     }
 }
 
-/// A record that a leader has locked for this member. The records of a partition in a response share one allocation.
+/// A record that a leader has locked for this member. The records of a partition in a response
+/// share one allocation.
 #[derive(Clone)]
 pub struct LockedRecord {
     records: Arc<Vec<AcquiredRecord>>,

@@ -1,10 +1,12 @@
-//! Members of share groups (KIP-932): many consumers read one partition, and its leader locks each record for one of them.
+//! Members of share groups (KIP-932): many consumers read one partition, and its leader locks each
+//! record for one of them.
 //!
 //! Kafka: `ShareConsumerImpl` with its request managers.
 //!
-//! Start with [`ShareHandle`], which shares the `ShareBuffer` with the driver. The `ShareMembership` gets the assignment, and the
-//! `ShareFetcher` keeps a `ShareSession` with each leader. `AcquiredBatches` become [`LockedRecord`]s in the application's thread, and
-//! their `Acknowledgements` return through the session that has locked them.
+//! Start with [`ShareHandle`], which shares the `ShareBuffer` with the driver. The
+//! `ShareMembership` gets the assignment, and the `ShareFetcher` keeps a `ShareSession` with each
+//! leader. `AcquiredBatches` become [`LockedRecord`]s in the application's thread, and their
+//! `Acknowledgements` return through the session that has locked them.
 
 mod acknowledgements;
 mod acquired_batches;

@@ -71,13 +71,15 @@ pub(super) enum SharePhase {
 pub(super) struct ShareBuffer {
     pub(super) phase: SharePhase,
     pub(super) topics: Arc<BTreeSet<Arc<str>>>,
-    /// Whether the application has unsubscribed since the last turn. The member leaves even if it has subscribed and polled again.
+    /// Whether the application has unsubscribed since the last turn. The member leaves even if it
+    /// has subscribed and polled again.
     pub(super) must_leave: bool,
     /// At most one response of each broker.
     pub(super) unread: VecDeque<AcquiredBatches>,
     /// The records of the last poll whose acknowledgement is not queued.
     pub(super) polled: Vec<LockedRecord>,
-    /// The records of the last poll that a close has released. Another task may have closed while the application handled them.
+    /// The records of the last poll that a close has released. Another task may have closed while
+    /// the application handled them.
     pub(super) released_by_close: Vec<LockedRecord>,
     /// The number of detached records without an acknowledgement.
     pub(super) detached: usize,
@@ -99,14 +101,16 @@ impl ShareBuffer {
 
     /// Keeps records for a poll, or releases them if the application no longer wants them.
     pub(super) fn push(&mut self, batches: AcquiredBatches) {
-        if self.phase == SharePhase::Active && self.topics.contains(&batches.source.partition.topic) {
+        if self.phase == SharePhase::Active && self.topics.contains(&batches.source.partition.topic)
+        {
             self.unread.push_back(batches);
         } else {
             batches.release().into_iter().for_each(|release| self.acknowledgements.push(release));
         }
     }
 
-    /// Changes the phase, unless the close has begun. Releases the unread records that are no longer wanted.
+    /// Changes the phase, unless the close has begun. Releases the unread records that are no
+    /// longer wanted.
     pub(super) fn enter(&mut self, phase: SharePhase) {
         if self.phase < SharePhase::Closing {
             self.phase = phase;
@@ -117,14 +121,17 @@ impl ShareBuffer {
     /// Takes the batches for one poll. Only the first ones may exceed `max_records`.
     pub(super) fn take_unread(&mut self, max_records: i64, now: Instant) -> Vec<AcquiredBatches> {
         let (mut taken, mut count) = (Vec::new(), 0);
-        while self.unread.front().is_some_and(|next| count == 0 || count + next.count <= max_records)
+        while self
+            .unread
+            .front()
+            .is_some_and(|next| count == 0 || count + next.count <= max_records)
             && let Some(next) = self.unread.pop_front()
         {
             if now >= next.period.deadline() {
                 tracing::warn!(
                     partition = %next.source.partition,
-                    "the acquisition locks of fetched records expired before the records were read; read \
-                     records faster, or set `share.acquire.mode=record_limit`"
+                    "the acquisition locks of fetched records expired before the records were \
+                     read; read records faster, or set `share.acquire.mode=record_limit`"
                 );
             } else if next.source.loss.get().is_none() {
                 count += next.count;
@@ -146,7 +153,8 @@ impl ShareBuffer {
             .collect()
     }
 
-    /// Queues the acknowledgements of the last poll. Unacknowledged records get `default`, or remain unacknowledged if that is `None`.
+    /// Queues the acknowledgements of the last poll. Unacknowledged records get `default`, or
+    /// remain unacknowledged if that is `None`.
     pub(super) fn flush(&mut self, default: Option<AcknowledgeType>) {
         let mut renewals = Vec::new();
         self.polled.retain(|record| {
@@ -168,7 +176,8 @@ impl ShareBuffer {
     }
 }
 
-/// The polls of the application. Each fetch locks records, so the consumer fetches only what the application will handle soon.
+/// The polls of the application. Each fetch locks records, so the consumer fetches only what the
+/// application will handle soon.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct PollPace {
     /// Whether a poll has found no records, and waits.
@@ -188,8 +197,11 @@ pub(super) struct PollPace {
 impl PollPace {
     pub(super) fn begin_poll(&mut self, now: Instant) {
         self.polled_at = now;
-        if let Some(latest) = (now - self.progressed_at).checked_div(std::mem::take(&mut self.in_hand)) {
-            // The estimate rises immediately when the application slows down, but falls only gradually when it speeds up.
+        if let Some(latest) =
+            (now - self.progressed_at).checked_div(std::mem::take(&mut self.in_hand))
+        {
+            // The estimate rises immediately when the application slows down, but falls only
+            // gradually when it speeds up.
             let average = self.time_per_record.map_or(latest, |before| (before * 3 + latest) / 4);
             (self.time_per_record, self.progressed_at) = (Some(average.max(latest)), now);
         }

@@ -41,20 +41,24 @@ settings! {
     "group.id" group_id: String = String::new(), TEXT;
     /// A member leaves the group if the application does not poll for this time.
     "max.poll.interval.ms" max_poll_interval: Duration = Duration::from_secs(300), millis(0..);
-    /// With `implicit`, a poll or a commit accepts the records of the last poll that have no acknowledgement. With `explicit`, such
-    /// records make the poll fail.
+    /// With `implicit`, a poll or a commit accepts the records of the last poll that have no
+    /// acknowledgement. With `explicit`, such records make the poll fail.
     "share.acknowledgement.mode" acknowledgement_mode: AcknowledgementMode = AcknowledgementMode::Implicit, ACKNOWLEDGEMENT_MODE;
-    /// With `batch_optimized`, a poll returns whole batches. With `record_limit`, it returns at most max.poll.records, and the consumer
-    /// never fetches ahead.
+    /// With `batch_optimized`, a poll returns whole batches. With `record_limit`, it returns at
+    /// most max.poll.records, and the consumer never fetches ahead.
     "share.acquire.mode" acquire_mode: AcquireMode = AcquireMode::BatchOptimized, ACQUIRE_MODE;
 }
 
-const ACKNOWLEDGEMENT_MODE: Choice<AcknowledgementMode> =
-    one_of(&[("implicit", AcknowledgementMode::Implicit), ("explicit", AcknowledgementMode::Explicit)])
-        .in_any_case();
-const ACQUIRE_MODE: Choice<AcquireMode> =
-    one_of(&[("batch_optimized", AcquireMode::BatchOptimized), ("record_limit", AcquireMode::RecordLimit)])
-        .in_any_case();
+const ACKNOWLEDGEMENT_MODE: Choice<AcknowledgementMode> = one_of(&[
+    ("implicit", AcknowledgementMode::Implicit),
+    ("explicit", AcknowledgementMode::Explicit),
+])
+.in_any_case();
+const ACQUIRE_MODE: Choice<AcquireMode> = one_of(&[
+    ("batch_optimized", AcquireMode::BatchOptimized),
+    ("record_limit", AcquireMode::RecordLimit),
+])
+.in_any_case();
 
 impl ShareConfig {
     /// Refuses the settings that only other consumers have.
@@ -63,9 +67,10 @@ impl ShareConfig {
     /// The error names the setting, and what to do instead.
     pub fn check_name(key: &str) -> Result<(), ConfigError> {
         let advice = match key {
-            "auto.offset.reset" | "isolation.level" | "session.timeout.ms" | "heartbeat.interval.ms" => {
-                &format!("set `share.{key}` in the settings of the group")
-            }
+            "auto.offset.reset"
+            | "isolation.level"
+            | "session.timeout.ms"
+            | "heartbeat.interval.ms" => &format!("set `share.{key}` in the settings of the group"),
             "share.auto.offset.reset"
             | "share.isolation.level"
             | "share.session.timeout.ms"

@@ -59,15 +59,18 @@ impl ShareFetcher {
         }
     }
 
-    /// Adds a partition to the session of its leader if it can be fetched now, and removes it from all others.
+    /// Adds a partition to the session of its leader if it can be fetched now, and removes it from
+    /// all others.
     fn place(&mut self, key: PartitionKey, turn: &mut ShareTurn<'_>) {
         let mut leader = None;
         if !turn.state.assignment.contains(&key) {
             self.retries.remove(&key);
         } else if self.retries.get(&key).is_none_or(|retry| turn.now >= retry.next_at) {
             let cluster = turn.client.metadata.cluster();
-            leader =
-                cluster.topic_name(key.0).and_then(|topic| cluster.leader(topic, key.1)).map(|node| node.id);
+            leader = cluster
+                .topic_name(key.0)
+                .and_then(|topic| cluster.leader(topic, key.1))
+                .map(|node| node.id);
             if let Some(id) = leader {
                 self.sessions.entry(id).or_insert_with(|| ShareSession::new(id));
             } else {
@@ -75,7 +78,9 @@ impl ShareFetcher {
                 self.back_off(key, "the metadata has no leader for the partition", turn);
             }
         }
-        self.sessions.iter_mut().for_each(|(id, session)| session.set_wanted(key, leader == Some(*id)));
+        self.sessions
+            .iter_mut()
+            .for_each(|(id, session)| session.set_wanted(key, leader == Some(*id)));
     }
 
     fn back_off(&mut self, key: PartitionKey, cause: impl Display, turn: &mut ShareTurn<'_>) {
@@ -84,7 +89,13 @@ impl ShareFetcher {
             Some(topic) => format!("{topic}-{}", key.1),
             None => format!("partition {} of the topic with id {}", key.1, key.0),
         };
-        turn.client.warnings().note_failure(&mut retry.streak, Activity::Fetch, partition, cause, turn.now);
+        turn.client.warnings().note_failure(
+            &mut retry.streak,
+            Activity::Fetch,
+            partition,
+            cause,
+            turn.now,
+        );
         retry.back_off(turn.client.backoff(), turn.now);
         self.retry_timers.insert((retry.next_at, key));
     }
@@ -99,12 +110,15 @@ impl ShareFetcher {
                 .push(one);
         }
         for session in self.sessions.values_mut() {
-            unsendable.extend(session.queue.extract_if(.., |one| one.lock_error(turn.now).is_some()));
+            unsendable
+                .extend(session.queue.extract_if(.., |one| one.lock_error(turn.now).is_some()));
             // A commit must not wait for a silent broker that is no longer the leader.
-            if let Some(request) = session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
+            if let Some(request) =
+                session.in_flight.as_mut().filter(|request| turn.now >= request.overdue_at)
             {
-                unsendable
-                    .extend(request.acknowledgements.extract_if(.., |one| one.source.loss.get().is_some()));
+                unsendable.extend(
+                    request.acknowledgements.extract_if(.., |one| one.source.loss.get().is_some()),
+                );
             }
         }
         let ends = unsendable.into_iter().map(|one| {
@@ -135,7 +149,8 @@ impl ShareFetcher {
         let acquired: Vec<AcquiredBatches> = partitions
             .filter_map(|entry| self.handle_partition(id, entry, &response.endpoints, period, turn))
             .collect();
-        let (Some(session), Some(throttle_ms)) = (self.sessions.get_mut(&id), response.fetch_throttle_ms)
+        let (Some(session), Some(throttle_ms)) =
+            (self.sessions.get_mut(&id), response.fetch_throttle_ms)
         else {
             return;
         };
@@ -148,11 +163,15 @@ impl ShareFetcher {
             .metrics()
             .lock()
             .client()
-            .record(SensorId::FetchSize, acquired.iter().map(|batches| batches.bytes.len() as f64).sum())
+            .record(
+                SensorId::FetchSize,
+                acquired.iter().map(|batches| batches.bytes.len() as f64).sum(),
+            )
             .record(SensorId::RecordsPerRequest, count as f64)
             .record(SensorId::ThrottleTime, throttle_ms.into());
         if count > 0 {
-            turn.state.publish(|buffer| acquired.into_iter().for_each(|batches| buffer.push(batches)));
+            turn.state
+                .publish(|buffer| acquired.into_iter().for_each(|batches| buffer.push(batches)));
         }
     }
 
@@ -166,9 +185,12 @@ impl ShareFetcher {
         turn: &mut ShareTurn<'_>,
     ) -> Option<AcquiredBatches> {
         let (session, metadata) = (self.sessions.get_mut(&id)?, &mut turn.client.metadata);
-        let partition = TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
+        let partition =
+            TopicPartition::new(Arc::clone(metadata.cluster().topic_name(key.0)?), key.1);
         let code = data.error_code;
-        if let Some(code) = [code, data.acknowledge_error_code].into_iter().find(|code| ends_locks(*code)) {
+        if let Some(code) =
+            [code, data.acknowledge_error_code].into_iter().find(|code| ends_locks(*code))
+        {
             session.lose_locks(|source| (source.key == key).then(|| Error::from_code(code)));
             let hint = LeaderHint {
                 leader_id: data.current_leader.leader_id,
@@ -191,7 +213,8 @@ impl ShareFetcher {
             return Some(AcquiredBatches::new(
                 session.source(key, partition),
                 period,
-                // A detached record must not keep the records of other partitions in memory (behaviour share_90).
+                // A detached record must not keep the records of other partitions in memory
+                // (behaviour share_90).
                 if data.records.len() <= COPIED_SLICE_MAX {
                     Bytes::copy_from_slice(&data.records)
                 } else {
@@ -206,15 +229,16 @@ impl ShareFetcher {
         } else {
             turn.state.publish(|buffer| buffer.report(errors::partition_refused(&partition, code)));
         }
-        // Remove the partition from the session. Otherwise its error would make every fetch return immediately, instead of waiting for the
-        // other partitions.
+        // Remove the partition from the session. Otherwise its error would make every fetch return
+        // immediately, instead of waiting for the other partitions.
         session.set_wanted(key, false);
         self.back_off(key, format_args!("broker {id} answers {code}: {}", code.message()), turn);
         None
     }
 }
 
-/// Handles a request that has failed as a whole: its response has an error code, or there is no response.
+/// Handles a request that has failed as a whole: its response has an error code, or there is no
+/// response.
 fn handle_failure(
     session: &mut ShareSession,
     request: SessionRequest,
@@ -224,7 +248,8 @@ fn handle_failure(
     let is_fetch = request.changes.is_some();
     if is_fetch {
         let cause = result.clone().map_or_else(Error::from, Error::from_code);
-        let (streak, broker) = (&mut session.fetch_retry.streak, format_args!("broker {}", session.lane.id));
+        let (streak, broker) =
+            (&mut session.fetch_retry.streak, format_args!("broker {}", session.lane.id));
         turn.client.warnings().note_failure(streak, Activity::Fetch, broker, cause, turn.now);
         session.fetch_retry.back_off(turn.client.backoff(), turn.now);
     }
@@ -248,7 +273,10 @@ fn handle_failure(
     if !is_unsent {
         session.end(&error);
     }
-    complete(request.acknowledgements.into_iter().map(|one| (one, Err(error.clone()))).collect(), turn);
+    complete(
+        request.acknowledgements.into_iter().map(|one| (one, Err(error.clone()))).collect(),
+        turn,
+    );
     if is_fetch && !may_pass {
         turn.state.publish(|buffer| buffer.report(errors::share_fetch_failed(error)));
     } else {
@@ -290,13 +318,19 @@ fn complete(ends: Vec<AcknowledgementEnd>, turn: &ShareTurn<'_>) {
     let mut failed = ends.iter().filter_map(|(one, result)| Some((one, result.as_ref().err()?)));
     let records: f64 = failed.clone().map(|(one, _)| one.offset_count()).sum();
     if let Some((one, error)) = failed.next() {
-        turn.client.network.metrics().lock().client().record(SensorId::AcknowledgementsFailed, records);
+        turn.client
+            .network
+            .metrics()
+            .lock()
+            .client()
+            .record(SensorId::AcknowledgementsFailed, records);
         let (partition, offset) = (&one.source.partition, one.first);
         tracing::warn!(%partition, offset, records, %error, "acknowledgements failed: the records may be redelivered");
     }
     if !ends.is_empty() {
         turn.state.publish(|buffer| {
-            ends.into_iter().for_each(|(one, result)| buffer.acknowledgements.complete(&one, result));
+            ends.into_iter()
+                .for_each(|(one, result)| buffer.acknowledgements.complete(&one, result));
         });
     }
 }
@@ -306,7 +340,12 @@ fn next_timeout(session: &ShareSession, now: Instant) -> Instant {
     let deadlines = session.queue.iter().map(|one| one.deadline);
     let retries = [session.fetch_retry.next_at, session.acknowledge_retry.next_at];
     let overdue_at = session.in_flight.as_ref().map(|request| request.overdue_at);
-    deadlines.chain(retries).chain(overdue_at).filter(|at| *at > now).min().unwrap_or(Instant::FAR_FUTURE)
+    deadlines
+        .chain(retries)
+        .chain(overdue_at)
+        .filter(|at| *at > now)
+        .min()
+        .unwrap_or(Instant::FAR_FUTURE)
 }
 
 impl RequestManager<ShareState> for ShareFetcher {
@@ -338,7 +377,8 @@ impl RequestManager<ShareState> for ShareFetcher {
                 poll_at = poll_at.min(turn.client.network.poll_delay(session.lane, now));
             } else if has_work {
                 let acknowledgements = session.take_acknowledgements(now);
-                let is_urgent = !acknowledgements.is_empty() && (is_committing || !session.queue.is_empty());
+                let is_urgent =
+                    !acknowledgements.is_empty() && (is_committing || !session.queue.is_empty());
                 if let Some(max_wait) =
                     max_wait.filter(|_| !is_urgent && session.can_fetch_with(&acknowledgements))
                 {
@@ -357,17 +397,22 @@ impl RequestManager<ShareState> for ShareFetcher {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ShareTurn<'_>) {
-        let Some(session) = completion.node.and_then(|node| self.sessions.get_mut(&node.id)) else { return };
-        let Some(request) = session.in_flight.take_if(|request| request.token == completion.token) else {
+        let Some(session) = completion.node.and_then(|node| self.sessions.get_mut(&node.id)) else {
+            return;
+        };
+        let Some(request) = session.in_flight.take_if(|request| request.token == completion.token)
+        else {
             return;
         };
         let result = match request.changes {
-            Some(_) => {
-                turn.client.decode::<ShareFetchRequest>(&completion, turn.now).map(ShareResponse::from)
-            }
-            None => {
-                turn.client.decode::<ShareAcknowledgeRequest>(&completion, turn.now).map(ShareResponse::from)
-            }
+            Some(_) => turn
+                .client
+                .decode::<ShareFetchRequest>(&completion, turn.now)
+                .map(ShareResponse::from),
+            None => turn
+                .client
+                .decode::<ShareAcknowledgeRequest>(&completion, turn.now)
+                .map(ShareResponse::from),
         };
         let lane = session.lane;
         match result {
@@ -400,7 +445,8 @@ impl RequestManager<ShareState> for ShareFetcher {
 
     /// A session ends with its connection.
     fn handle_node(&mut self, change: &NodeStateChange, _: &mut ShareTurn<'_>) {
-        if let (StateChange::Disconnected { reason, .. }, Lane::Share) = (&change.change, change.node.lane)
+        if let (StateChange::Disconnected { reason, .. }, Lane::Share) =
+            (&change.change, change.node.lane)
             && let Some(session) = self.sessions.get_mut(&change.node.id)
         {
             let (node_address, reason) = (Arc::clone(&change.address), Arc::clone(reason));
@@ -408,15 +454,16 @@ impl RequestManager<ShareState> for ShareFetcher {
         }
     }
 
-    /// Closes the sessions. This waits for a silent broker only if there are acknowledgements for it, because closing the connection also
-    /// releases its records.
+    /// Closes the sessions. This waits for a silent broker only if there are acknowledgements for
+    /// it, because closing the connection also releases its records.
     fn close(&mut self, turn: &mut ShareTurn<'_>) -> bool {
         std::mem::replace(&mut self.is_closing, true)
             && self.sessions.values().all(|session| {
                 let is_useless = |request: &SessionRequest| {
                     request.acknowledgements.is_empty() && turn.now >= request.overdue_at
                 };
-                session.queue.is_empty() && session.in_flight.as_ref().map_or(!session.is_open(), is_useless)
+                session.queue.is_empty()
+                    && session.in_flight.as_ref().map_or(!session.is_open(), is_useless)
             })
     }
 }
@@ -424,7 +471,8 @@ impl RequestManager<ShareState> for ShareFetcher {
 /// The shortest wait of a fetch that delays other work.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 
-/// What the application needs in this turn. Each fetch locks records, and each expired lock counts as a failed delivery.
+/// What the application needs in this turn. Each fetch locks records, and each expired lock counts
+/// as a failed delivery.
 #[derive(Debug)]
 struct FetchDemand<'a> {
     config: &'a ShareConfig,
@@ -477,23 +525,28 @@ impl<'a> FetchDemand<'a> {
     /// Returns how long the next fetch of a session may wait. None if it must not fetch now.
     fn max_wait(&self, session: &ShareSession, now: Instant) -> Option<Duration> {
         let Self { pace, config: ShareConfig { consumer, .. }, .. } = self;
-        let is_possible = self.is_active && session.has_partitions() && now >= session.fetch_retry.next_at;
+        let is_possible =
+            self.is_active && session.has_partitions() && now >= session.fetch_retry.next_at;
         let has_room = (pace.is_waiting && self.expected == 0)
             || self.may_hold(self.expected + consumer.max_poll_records);
         if !is_possible || !has_room || self.unread_from.contains(&session.lane.id) {
             return None;
         }
-        let awaits_acknowledgements = (self.has_detached || !pace.is_waiting) && session.has_records_out();
-        // One fetch ahead per poll: an application that stops polling must not lock more and more records.
+        let awaits_acknowledgements =
+            (self.has_detached || !pace.is_waiting) && session.has_records_out();
+        // One fetch ahead per poll: an application that stops polling must not lock more and more
+        // records.
         let may_fetch_ahead = pace.in_hand > 0
             && session.last_fetch.deliveries != pace.deliveries
             && (session.last_fetch.was_full || !awaits_acknowledgements);
         if !pace.is_waiting && !may_fetch_ahead {
             return None;
         }
-        // We measure each lock's deadline from the time of the request, so the wait must be a small fraction of the lock duration.
+        // We measure each lock's deadline from the time of the request, so the wait must be a small
+        // fraction of the lock duration.
         let wait = consumer.fetch_max_wait.min(self.lock_timeout / 10);
-        // A wait that delays acknowledgements or other brokers begins short, and grows while there are no records.
+        // A wait that delays acknowledgements or other brokers begins short, and grows while there
+        // are no records.
         let growing = (now - pace.progressed_at).max(WAIT_MIN);
         let takes_turns =
             self.brokers > 1 && !self.may_hold(consumer.max_poll_records * i64::from(self.brokers));

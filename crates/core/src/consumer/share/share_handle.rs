@@ -27,7 +27,8 @@ use crate::time::Instant;
 pub type ShareEngine = ClientEngine<ShareState>;
 
 impl ShareEngine {
-    /// Creates an engine without a subscription, and the application's handle. The member id depends on `seed`.
+    /// Creates an engine without a subscription, and the application's handle. The member id
+    /// depends on `seed`.
     pub fn new(config: &ShareConfig, seed: u64, now: Instant) -> (Self, ShareHandle) {
         let mut config = config.clone();
         config.consumer.client.allow_auto_create_topics.get_or_insert(false);
@@ -41,7 +42,8 @@ impl ShareEngine {
             changed: BTreeSet::new(),
         };
         let common = &config.consumer.client;
-        let (engine, client) = Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);
+        let (engine, client) =
+            Self::without_managers(common, MetadataTopics::Wanted, state, seed, now);
         for (name, value) in [
             ("client_rack", &config.consumer.rack),
             ("group_id", &config.group_id),
@@ -49,12 +51,10 @@ impl ShareEngine {
         ] {
             client.metrics().lock().describe_client(name, value);
         }
-        let engine = engine.with(ShareFetcher::new()).with(ShareMembership::new(&config)).with_metrics(
-            MetricsRole::ShareConsumer,
-            common,
-            seed,
-            |_| {},
-        );
+        let engine = engine
+            .with(ShareFetcher::new())
+            .with(ShareMembership::new(&config))
+            .with_metrics(MetricsRole::ShareConsumer, common, seed, |_| {});
         (engine, ShareHandle { client, config, buffer })
     }
 }
@@ -81,10 +81,12 @@ impl ShareHandle {
     }
 
     fn default_acknowledgement(&self) -> Option<AcknowledgeType> {
-        (self.config.acknowledgement_mode == AcknowledgementMode::Implicit).then_some(AcknowledgeType::Accept)
+        (self.config.acknowledgement_mode == AcknowledgementMode::Implicit)
+            .then_some(AcknowledgeType::Accept)
     }
 
-    /// Replaces the subscription. The next poll joins the group. Without topics, the member leaves it.
+    /// Replaces the subscription. The next poll joins the group. Without topics, the member leaves
+    /// it.
     pub fn subscribe(&self, topics: BTreeSet<Arc<str>>) {
         self.change(|buffer| {
             buffer.topics = Arc::new(topics.into_iter().collect());
@@ -93,7 +95,8 @@ impl ShareHandle {
         });
     }
 
-    /// Begins a poll: queues the acknowledgements of the last one. [`poll_records`](Self::poll_records) must follow.
+    /// Begins a poll: queues the acknowledgements of the last one.
+    /// [`poll_records`](Self::poll_records) must follow.
     ///
     /// # Errors
     /// There is no subscription, or a record lacks its explicit acknowledgement.
@@ -103,8 +106,8 @@ impl ShareHandle {
             return Err(errors::not_subscribed());
         }
         buffer.flush(self.default_acknowledgement());
-        // Forget the records whose lock is lost. In explicit mode, every later poll would otherwise fail if the application had dropped one
-        // of them without acknowledging it.
+        // Forget the records whose lock is lost. In explicit mode, every later poll would otherwise
+        // fail if the application had dropped one of them without acknowledging it.
         for record in buffer.polled.extract_if(.., |record| record.is_lost(now)) {
             record.lock.lock().stage = RecordStage::Lost;
         }
@@ -134,7 +137,8 @@ impl ShareHandle {
                 if let Some(error) = buffer.errors.pop_front() {
                     break Poll::Ready(Some(Err(error)));
                 }
-                // Return unread records before renewed ones. Otherwise a record that is renewed in every poll could starve them.
+                // Return unread records before renewed ones. Otherwise a record that is renewed in
+                // every poll could starve them.
                 let unread = buffer.take_unread(max_records, now);
                 if !unread.is_empty() {
                     records = MutexGuard::unlocked(&mut buffer, || self.decode(unread, now));
@@ -156,7 +160,8 @@ impl ShareHandle {
         outcome
     }
 
-    /// Decodes about fetch.max.bytes, and leaves the rest unread. A small response can be huge after decompression.
+    /// Decodes about fetch.max.bytes, and leaves the rest unread. A small response can be huge
+    /// after decompression.
     fn decode(&self, unread: Vec<AcquiredBatches>, now: Instant) -> Vec<LockedRecord> {
         let (mut records, mut rests) = (Vec::new(), Vec::<AcquiredBatches>::new());
         let (mut budget, mut size) = (self.config.consumer.broker_limit(), 0);
@@ -167,7 +172,10 @@ impl ShareHandle {
             records.extend(LockedRecord::all_of(decoded.records));
             rests.extend(decoded.rest);
             let mut buffer = self.buffer.lock();
-            decoded.acknowledgements.into_iter().for_each(|skipped| buffer.acknowledgements.push(skipped));
+            decoded
+                .acknowledgements
+                .into_iter()
+                .for_each(|skipped| buffer.acknowledgements.push(skipped));
             decoded.errors.into_iter().for_each(|error| buffer.report(error));
         }
         for rest in rests.into_iter().rev() {
@@ -205,7 +213,8 @@ impl ShareHandle {
         }
     }
 
-    /// Makes a record without an acknowledgement independent of polls and commits. Returns whether the record was detached by this call.
+    /// Makes a record without an acknowledgement independent of polls and commits. Returns whether
+    /// the record was detached by this call.
     pub fn detach(&self, record: &LockedRecord) -> bool {
         let mut buffer = self.buffer.lock();
         let mut lock = record.lock.lock();
@@ -225,13 +234,14 @@ impl ShareHandle {
         is_open
     }
 
-    /// Releases a record with the next poll or commit, unless it has or gets another acknowledgement.
+    /// Releases a record with the next poll or commit, unless it has or gets another
+    /// acknowledgement.
     pub fn release_by_default(&self, record: &LockedRecord) {
         record.lock.lock().is_unreadable = true;
     }
 
-    /// Keeps renewing a record's lock in the background. Renewal stops when the record is acknowledged, or when the lock's deadline reaches
-    /// `until`.
+    /// Keeps renewing a record's lock in the background. Renewal stops when the record is
+    /// acknowledged, or when the lock's deadline reaches `until`.
     pub fn keep_locked(&self, record: &LockedRecord, until: Instant) {
         self.change(|buffer| {
             let mut lock = record.lock.lock();
@@ -240,8 +250,8 @@ impl ShareHandle {
         });
     }
 
-    /// Sends the acknowledgements of the last poll. If a concurrent close has already released those records, the commit's result reports
-    /// them as failed.
+    /// Sends the acknowledgements of the last poll. If a concurrent close has already released
+    /// those records, the commit's result reports them as failed.
     pub fn begin_commit(&self) {
         self.change(|buffer| {
             for record in std::mem::take(&mut buffer.released_by_close) {
@@ -252,7 +262,8 @@ impl ShareHandle {
         });
     }
 
-    /// Ready when all acknowledgements from before [`begin_commit`](Self::begin_commit) have their result.
+    /// Ready when all acknowledgements from before [`begin_commit`](Self::begin_commit) have their
+    /// result.
     pub fn poll_commit(&self, cx: &mut Context<'_>) -> Poll<AcknowledgementResults> {
         let mut buffer = self.buffer.lock();
         if buffer.phase == SharePhase::Ended {
@@ -265,7 +276,8 @@ impl ShareHandle {
         Poll::Ready(buffer.acknowledgements.take_results())
     }
 
-    /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the group. Gives up at `deadline`.
+    /// Sends the acknowledgements, releases all other records, closes the sessions and leaves the
+    /// group. Gives up at `deadline`.
     pub fn close(&self, deadline: Instant) {
         publish(&self.buffer, |buffer| {
             buffer.flush(None);

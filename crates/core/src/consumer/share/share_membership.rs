@@ -28,11 +28,12 @@ const JOINING: i32 = 0;
 /// The epoch of a member that leaves.
 const LEAVING: i32 = -1;
 
-/// The first pause between heartbeats after a new subscription. The coordinator needs a moment to initialize new partitions, so the
-/// pause doubles from here to its interval.
+/// The first pause between heartbeats after a new subscription. The coordinator needs a moment to
+/// initialize new partitions, so the pause doubles from here to its interval.
 const FIRST_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a close waits to leave the group. It is short, because a member that fails to leave holds no records.
+/// How long a close waits to leave the group. It is short, because a member that fails to leave
+/// holds no records.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the heartbeats, and passes the coordinator's assignments to the fetcher.
@@ -51,7 +52,8 @@ pub(super) struct ShareMembership {
     interval: Duration,
     leaving: Option<RequestToken>,
     retry: RetrySchedule,
-    /// Since when the coordinator has accepted the member's heartbeats without giving it any of the existing partitions.
+    /// Since when the coordinator has accepted the member's heartbeats without giving it any of the
+    /// existing partitions.
     unassigned_since: Option<Instant>,
 }
 
@@ -74,14 +76,15 @@ impl ShareMembership {
     }
 
     fn join(&mut self, turn: &mut ShareTurn<'_>) {
-        // Cancel the pending request to leave. If it were retried, it would end the new membership, which uses the same member id.
+        // Cancel the pending request to leave. If it were retried, it would end the new membership,
+        // which uses the same member id.
         if let Some(leaving) = self.leaving.take() {
             turn.client.cancel(leaving);
         }
         tracing::info!(
             group = turn.state.config.group_id,
-            "joining the share group; a new group reads only new records, unless `share.auto.offset.reset` in the settings of the \
-             group says otherwise"
+            "joining the share group; a new group reads only new records, unless \
+             `share.auto.offset.reset` in the settings of the group says otherwise"
         );
         (self.epoch, self.heartbeat_at, self.interval) = (Some(JOINING), turn.now, FIRST_INTERVAL);
         self.unassigned_since = None;
@@ -96,7 +99,8 @@ impl ShareMembership {
             turn.client.cancel(heartbeat);
         }
         if may_be_member {
-            let request = UnsentRequest::new(request(LEAVING, turn.state), turn.now + LEAVE_TIMEOUT);
+            let request =
+                UnsentRequest::new(request(LEAVING, turn.state), turn.now + LEAVE_TIMEOUT);
             let request = UnsentRequest { retries_lost: true, ..request };
             self.leaving = Some(turn.client.submit(self.coordinator.clone(), request, turn.now));
         }
@@ -117,7 +121,8 @@ impl ShareMembership {
             }
         }
         let config = &turn.state.config.consumer;
-        // Always include the topics, so that every response carries the whole assignment and a lost response does no harm.
+        // Always include the topics, so that every response carries the whole assignment and a lost
+        // response does no harm.
         let request = ShareGroupHeartbeatRequest {
             rack_id: Some(config.rack.clone()).filter(|rack| !rack.is_empty()),
             subscribed_topic_names: Some(self.topics.iter().map(ToString::to_string).collect()),
@@ -128,7 +133,11 @@ impl ShareMembership {
         Instant::FAR_FUTURE
     }
 
-    fn handle_heartbeat(&mut self, response: ShareGroupHeartbeatResponse, turn: &mut ShareTurn<'_>) {
+    fn handle_heartbeat(
+        &mut self,
+        response: ShareGroupHeartbeatResponse,
+        turn: &mut ShareTurn<'_>,
+    ) {
         match response.error_code {
             ErrorCode::NONE => {
                 self.retry.reset();
@@ -139,10 +148,16 @@ impl ShareMembership {
 
                 if let Some(assignment) = response.assignment {
                     let topics = assignment.topic_partitions.iter();
-                    let keys = topics
-                        .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)));
+                    let keys = topics.flat_map(|topic| {
+                        topic.partitions.iter().map(|index| (topic.topic_id, *index))
+                    });
                     if assign(keys.collect(), turn) {
-                        turn.client.network.metrics().lock().client().record(SensorId::Rebalances, 0.0);
+                        turn.client
+                            .network
+                            .metrics()
+                            .lock()
+                            .client()
+                            .record(SensorId::Rebalances, 0.0);
                     }
                 }
                 self.report_empty_assignment(turn);
@@ -152,7 +167,11 @@ impl ShareMembership {
             | ErrorCode::GROUP_ID_NOT_FOUND)
                 if self.epoch != Some(JOINING) =>
             {
-                turn.client.warnings().note_lost_membership(&turn.state.config.group_id, code, turn.now);
+                turn.client.warnings().note_lost_membership(
+                    &turn.state.config.group_id,
+                    code,
+                    turn.now,
+                );
                 self.join(turn);
             }
             code if code.is_retriable() => {
@@ -163,8 +182,9 @@ impl ShareMembership {
         }
     }
 
-    /// The members of a share group can share a partition, so each of them gets one, once the brokers have stored its start offset. If they
-    /// cannot, the heartbeats still succeed, and an empty assignment is the only sign.
+    /// The members of a share group can share a partition, so each of them gets one, once the
+    /// brokers have stored its start offset. If they cannot, the heartbeats still succeed, and an
+    /// empty assignment is the only sign.
     fn report_empty_assignment(&mut self, turn: &mut ShareTurn<'_>) {
         // A missing topic has a warning of its own.
         let cluster = turn.client.metadata.cluster();
@@ -176,9 +196,16 @@ impl ShareMembership {
 
         let since = *self.unassigned_since.get_or_insert(turn.now);
         let group = format_args!("`{}`", turn.state.config.group_id);
-        let cause = "the coordinator has assigned none. The brokers may be unable to create `__share_group_state`, because there are \
-                     fewer of them than share.coordinator.state.topic.replication.factor, or to write to it";
-        turn.client.warnings().note_failing(Activity::AwaitAssignment, group, cause, since, turn.now);
+        let cause = "the coordinator has assigned none. The brokers may be unable to create \
+            `__share_group_state`, because there are fewer of them than \
+            share.coordinator.state.topic.replication.factor, or to write to it";
+        turn.client.warnings().note_failing(
+            Activity::AwaitAssignment,
+            group,
+            cause,
+            since,
+            turn.now,
+        );
     }
 
     fn repeat_heartbeat(&mut self, cause: &Error, turn: &mut ShareTurn<'_>) {
@@ -206,7 +233,8 @@ impl ShareMembership {
         });
     }
 
-    /// Reports topics that are refused or missing. They have no partitions that could return the error.
+    /// Reports topics that are refused or missing. They have no partitions that could return the
+    /// error.
     fn report_topic_errors(&mut self, turn: &ShareTurn<'_>) {
         let metadata = &turn.client.metadata;
         if std::mem::replace(&mut self.metadata_version, metadata.version()) == metadata.version() {
@@ -216,11 +244,13 @@ impl ShareMembership {
             turn.state.publish(|buffer| buffer.report(error));
         }
         self.topics.iter().for_each(|topic| self.missing_topics.check(topic, metadata));
-        let missing =
-            self.missing_topics.take_expired(turn.state.config.consumer.missing_topic_timeout, metadata);
+        let missing = self
+            .missing_topics
+            .take_expired(turn.state.config.consumer.missing_topic_timeout, metadata);
         let missing = missing.iter().map(|topic| (topic, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
-        for (topic, code) in
-            missing.chain(refused_topics(metadata)).filter(|(topic, _)| self.topics.contains(*topic))
+        for (topic, code) in missing
+            .chain(refused_topics(metadata))
+            .filter(|(topic, _)| self.topics.contains(*topic))
         {
             turn.state.publish(|buffer| buffer.report(errors::topic_refused(topic, code)));
         }
@@ -236,7 +266,9 @@ fn request(member_epoch: i32, state: &ShareState) -> ShareGroupHeartbeatRequest 
 fn assign(assignment: BTreeSet<PartitionKey>, turn: &mut ShareTurn<'_>) -> bool {
     let is_new = assignment != turn.state.assignment;
     let old = &turn.state.assignment;
-    turn.state.changed.extend(assignment.difference(old).chain(old.difference(&assignment)).copied());
+    turn.state
+        .changed
+        .extend(assignment.difference(old).chain(old.difference(&assignment)).copied());
     turn.state.assignment = assignment;
     turn.poll_again |= is_new;
     is_new
@@ -290,7 +322,9 @@ impl RequestManager<ShareState> for ShareMembership {
                 Err(failure @ RequestFailure::UnsupportedVersion { .. }) => {
                     self.refuse(ErrorCode::UNSUPPORTED_VERSION, Some(&failure.to_string()), turn);
                 }
-                Err(failure) => self.fail(errors::join_failed(&turn.state.config.group_id, failure), turn),
+                Err(failure) => {
+                    self.fail(errors::join_failed(&turn.state.config.group_id, failure), turn)
+                }
             }
         }
     }

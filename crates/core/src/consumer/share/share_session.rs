@@ -108,12 +108,16 @@ impl ShareSession {
     }
 
     /// Returns the source for new locks of a partition.
-    pub(super) fn source(&mut self, key: PartitionKey, partition: TopicPartition) -> Arc<LockSource> {
+    pub(super) fn source(
+        &mut self,
+        key: PartitionKey,
+        partition: TopicPartition,
+    ) -> Arc<LockSource> {
         let known = self.sources.entry(key).or_default();
         let node = self.lane.id;
-        let source = known
-            .upgrade()
-            .unwrap_or_else(|| Arc::new(LockSource { node, key, partition, loss: OnceLock::new() }));
+        let source = known.upgrade().unwrap_or_else(|| {
+            Arc::new(LockSource { node, key, partition, loss: OnceLock::new() })
+        });
         *known = Arc::downgrade(&source);
         source
     }
@@ -150,7 +154,8 @@ impl ShareSession {
         self.changes.extend(unconfirmed.into_iter().flatten());
     }
 
-    /// Takes the acknowledgements for one request. Renewals are never mixed with other types, and no offset appears twice.
+    /// Takes the acknowledgements for one request. Renewals are never mixed with other types, and
+    /// no offset appears twice.
     pub(super) fn take_acknowledgements(&mut self, now: Instant) -> Vec<Acknowledgement> {
         if now < self.acknowledge_retry.next_at {
             return Vec::new();
@@ -168,9 +173,12 @@ impl ShareSession {
         self.queue.drain(..count).collect()
     }
 
-    /// Whether a fetch can carry these acknowledgements. It adds their partitions to the session, and may wait for records.
+    /// Whether a fetch can carry these acknowledgements. It adds their partitions to the session,
+    /// and may wait for records.
     pub(super) fn can_fetch_with(&self, acknowledgements: &[Acknowledgement]) -> bool {
-        acknowledgements.iter().all(|one| !one.is_renewal() && self.wanted.contains(&one.source.key))
+        acknowledgements
+            .iter()
+            .all(|one| !one.is_renewal() && self.wanted.contains(&one.source.key))
     }
 
     pub(super) fn fetch(
@@ -181,15 +189,15 @@ impl ShareSession {
     ) {
         let changes = std::mem::take(&mut self.changes);
         let changes = if self.is_open() { changes } else { self.wanted.clone() };
-        let mut named = batches_of(&acknowledgements, |first_offset, last_offset, acknowledge_types| {
-            fetch::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
-        });
+        let mut named =
+            batches_of(&acknowledgements, |first_offset, last_offset, acknowledge_types| {
+                fetch::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+            });
         for key in changes.intersection(&self.wanted) {
             named.entry(*key).or_default();
         }
-        let topics = by_topic_id(named, |partition_index, acknowledgement_batches| fetch::FetchPartition {
-            partition_index,
-            acknowledgement_batches,
+        let topics = by_topic_id(named, |partition_index, acknowledgement_batches| {
+            fetch::FetchPartition { partition_index, acknowledgement_batches }
         });
         let forgotten =
             by_topic_id(changes.difference(&self.wanted).map(|key| (*key, ())), |index, ()| index);
@@ -207,21 +215,35 @@ impl ShareSession {
             batch_size: max_records,
             share_acquire_mode: is_limited.into(),
             is_renew_ack: false,
-            topics: topics.map(|(topic_id, partitions)| fetch::FetchTopic { topic_id, partitions }).collect(),
+            topics: topics
+                .map(|(topic_id, partitions)| fetch::FetchTopic { topic_id, partitions })
+                .collect(),
             forgotten_topics_data: forgotten
                 .map(|(topic_id, partitions)| fetch::ForgottenTopic { topic_id, partitions })
                 .collect(),
         };
-        let request = Versioned::new(request).at_least(if is_limited { VERSION_WITH_MODES } else { 0 });
-        let request = ClientRequest::new(request, config.consumer.client.request_timeout + max_wait);
-        self.send(ClientRequest { may_wait: max_wait, ..request }, acknowledgements, Some(changes), turn);
+        let request =
+            Versioned::new(request).at_least(if is_limited { VERSION_WITH_MODES } else { 0 });
+        let request =
+            ClientRequest::new(request, config.consumer.client.request_timeout + max_wait);
+        self.send(
+            ClientRequest { may_wait: max_wait, ..request },
+            acknowledgements,
+            Some(changes),
+            turn,
+        );
         self.last_fetch.token = self.in_flight.as_ref().map(|request| request.token);
     }
 
-    pub(super) fn acknowledge(&mut self, acknowledgements: Vec<Acknowledgement>, turn: &mut ShareTurn<'_>) {
-        let batches = batches_of(&acknowledgements, |first_offset, last_offset, acknowledge_types| {
-            acknowledge::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
-        });
+    pub(super) fn acknowledge(
+        &mut self,
+        acknowledgements: Vec<Acknowledgement>,
+        turn: &mut ShareTurn<'_>,
+    ) {
+        let batches =
+            batches_of(&acknowledgements, |first_offset, last_offset, acknowledge_types| {
+                acknowledge::AcknowledgementBatch { first_offset, last_offset, acknowledge_types }
+            });
         let topics = by_topic_id(batches, |partition_index, acknowledgement_batches| {
             acknowledge::AcknowledgePartition { partition_index, acknowledgement_batches }
         });
@@ -232,11 +254,16 @@ impl ShareSession {
             share_session_epoch: self.epoch,
             is_renew_ack,
             topics: topics
-                .map(|(topic_id, partitions)| acknowledge::AcknowledgeTopic { topic_id, partitions })
+                .map(|(topic_id, partitions)| acknowledge::AcknowledgeTopic {
+                    topic_id,
+                    partitions,
+                })
                 .collect(),
         };
-        let request = Versioned::new(request).at_least(if is_renew_ack { VERSION_WITH_MODES } else { 0 });
-        let request = ClientRequest::new(request, turn.state.config.consumer.client.request_timeout);
+        let request =
+            Versioned::new(request).at_least(if is_renew_ack { VERSION_WITH_MODES } else { 0 });
+        let request =
+            ClientRequest::new(request, turn.state.config.consumer.client.request_timeout);
         self.send(request, acknowledgements, None, turn);
     }
 
@@ -261,8 +288,13 @@ impl ShareSession {
         };
         let count = acknowledgements.iter().map(Acknowledgement::offset_count).sum();
         turn.client.network.metrics().lock().client().record(SensorId::AcknowledgementsSent, count);
-        self.in_flight =
-            Some(SessionRequest { token, sent_at: turn.now, overdue_at, acknowledgements, changes });
+        self.in_flight = Some(SessionRequest {
+            token,
+            sent_at: turn.now,
+            overdue_at,
+            acknowledgements,
+            changes,
+        });
     }
 }
 
@@ -281,7 +313,11 @@ fn batches_of<B>(
     sorted.sort_by_key(|one| one.first);
     let mut batches = BTreeMap::<_, Vec<B>>::new();
     for one in sorted {
-        batches.entry(one.source.key).or_default().push(batch(one.first, one.last, vec![one.kind as i8]));
+        batches.entry(one.source.key).or_default().push(batch(
+            one.first,
+            one.last,
+            vec![one.kind as i8],
+        ));
     }
     batches
 }
@@ -312,7 +348,10 @@ pub(super) struct ShareResponse {
 impl From<ShareFetchResponse> for ShareResponse {
     fn from(response: ShareFetchResponse) -> Self {
         let partitions = response.responses.into_iter().flat_map(|topic| {
-            topic.partitions.into_iter().map(move |data| ((topic.topic_id, data.partition_index), data))
+            topic
+                .partitions
+                .into_iter()
+                .map(move |data| ((topic.topic_id, data.partition_index), data))
         });
         let endpoints = response.node_endpoints.into_iter();
         Self {
@@ -320,7 +359,9 @@ impl From<ShareFetchResponse> for ShareResponse {
             fetch_throttle_ms: Some(response.throttle_time_ms),
             lock_timeout_ms: response.acquisition_lock_timeout_ms,
             partitions: partitions.collect(),
-            endpoints: endpoints.filter_map(|at| node(at.node_id, at.host, at.port, at.rack)).collect(),
+            endpoints: endpoints
+                .filter_map(|at| node(at.node_id, at.host, at.port, at.rack))
+                .collect(),
         }
     }
 }
@@ -346,7 +387,9 @@ impl From<ShareAcknowledgeResponse> for ShareResponse {
             fetch_throttle_ms: None,
             lock_timeout_ms: response.acquisition_lock_timeout_ms,
             partitions,
-            endpoints: endpoints.filter_map(|at| node(at.node_id, at.host, at.port, at.rack)).collect(),
+            endpoints: endpoints
+                .filter_map(|at| node(at.node_id, at.host, at.port, at.rack))
+                .collect(),
         }
     }
 }

@@ -30,7 +30,8 @@ pub(super) struct Authenticate {
     mechanism: Arc<str>,
     has_tls: bool,
     is_mechanism_accepted: bool,
-    /// The version of SaslAuthenticate. `None` after SaslHandshake 0: the tokens then follow a length, without a request.
+    /// The version of SaslAuthenticate. `None` after SaslHandshake 0: the tokens then follow a
+    /// length, without a request.
     version: Option<i16>,
     /// The hint of the last token.
     hint: Option<String>,
@@ -58,7 +59,10 @@ impl Authenticate {
                 return Ok(SaslCommand::Start);
             }
             ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
-                format!("the broker offers only [{}]: change sasl.mechanism", response.mechanisms.join(", "))
+                format!(
+                    "the broker offers only [{}]: change sasl.mechanism",
+                    response.mechanisms.join(", ")
+                )
             }
             ErrorCode::ILLEGAL_SASL_STATE if response.mechanisms.is_empty() => {
                 return Err(self.no_sasl(Some(response.error_code)));
@@ -75,8 +79,11 @@ impl Authenticate {
         let response = outcome.decode::<SaslAuthenticateRequest>()?;
         let code = response.error_code;
         if !code.is_ok() {
-            let text =
-                response.error_message.as_deref().filter(|text| !text.is_empty()).unwrap_or(code.message());
+            let text = response
+                .error_message
+                .as_deref()
+                .filter(|text| !text.is_empty())
+                .unwrap_or(code.message());
             let hint = self.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
             return Err(self.failure(Some(code), &format!("{text}{hint}"), false));
         }
@@ -87,10 +94,19 @@ impl Authenticate {
 
     fn no_sasl(&self, code: Option<ErrorCode>) -> HandshakeError {
         let protocol = if self.has_tls { "SSL" } else { "PLAINTEXT" };
-        self.failure(code, &format!("this listener has no SASL: try security.protocol={protocol}"), true)
+        self.failure(
+            code,
+            &format!("this listener has no SASL: try security.protocol={protocol}"),
+            true,
+        )
     }
 
-    fn failure(&self, code: Option<ErrorCode>, reason: &str, is_wrong_protocol: bool) -> HandshakeError {
+    fn failure(
+        &self,
+        code: Option<ErrorCode>,
+        reason: &str,
+        is_wrong_protocol: bool,
+    ) -> HandshakeError {
         let name = code.map(|code| format!(" with {code}")).unwrap_or_default();
         let reason = format!("the {} login failed{name}: {reason}", self.mechanism);
         HandshakeError::Authentication {
@@ -112,7 +128,8 @@ impl HandshakeStep for Authenticate {
             Some(response) if self.is_mechanism_accepted => self.handle_reply(response)?,
             Some(response) => self.handle_handshake(response)?,
             None => {
-                let version = latest(versions, ApiKey::SaslHandshake).ok_or_else(|| self.no_sasl(None))?;
+                let version =
+                    latest(versions, ApiKey::SaslHandshake).ok_or_else(|| self.no_sasl(None))?;
                 self.version = latest(versions, ApiKey::SaslAuthenticate).filter(|_| version > 0);
                 return Ok(offer(&self.mechanism, self.version.map_or(0, |_| version)));
             }
@@ -142,7 +159,8 @@ impl HandshakeStep for Authenticate {
 
 /// Asks whether the listener requires a login, for a client without SASL.
 ///
-/// Such a listener closes the connection at the first request, but so does a broker that stops. SaslHandshake shows the difference.
+/// Such a listener closes the connection at the first request, but so does a broker that stops.
+/// SaslHandshake shows the difference.
 #[derive(Debug)]
 pub(super) struct DetectSasl {
     pub(super) has_tls: bool,
@@ -156,16 +174,18 @@ impl HandshakeStep for DetectSasl {
     ) -> Result<Next, HandshakeError> {
         const NO_SASL: Next = Next::Done { throttle: Duration::ZERO };
         let Some(outcome) = outcome else {
-            return Ok(
-                latest(versions, ApiKey::SaslHandshake).map_or(NO_SASL, |version| offer("NONE", version))
-            );
+            return Ok(latest(versions, ApiKey::SaslHandshake)
+                .map_or(NO_SASL, |version| offer("NONE", version)));
         };
         let response = outcome.decode::<SaslHandshakeRequest>()?;
-        if response.error_code != ErrorCode::UNSUPPORTED_SASL_MECHANISM || response.mechanisms.is_empty() {
+        if response.error_code != ErrorCode::UNSUPPORTED_SASL_MECHANISM
+            || response.mechanisms.is_empty()
+        {
             return Ok(NO_SASL);
         }
         let reason = format!(
-            "this listener requires a login: try security.protocol={} with a sasl.mechanism of [{}]",
+            "this listener requires a login: try security.protocol={} with a sasl.mechanism of \
+             [{}]",
             if self.has_tls { "SASL_SSL" } else { "SASL_PLAINTEXT" },
             response.mechanisms.join(", "),
         );
@@ -187,7 +207,8 @@ fn offer(mechanism: &str, version: i16) -> Next {
     Next::Act(HandshakeAction::Send(SharedRequest(Arc::new(request)), version))
 }
 
-/// Returns the command that writes a token: in this version of SaslAuthenticate, or else after its length.
+/// Returns the command that writes a token: in this version of SaslAuthenticate, or else after its
+/// length.
 pub(in crate::network) fn frame_token(
     token: SaslBytes,
     version: Option<i16>,
@@ -196,13 +217,16 @@ pub(in crate::network) fn frame_token(
 ) -> Result<SaslCommand, EncodeError> {
     let size = token.0.len();
     let (before, after) = match version {
-        None => {
-            (Bytes::copy_from_slice(&u32::try_from(size).unwrap_or(u32::MAX).to_be_bytes()), Bytes::new())
-        }
+        None => (
+            Bytes::copy_from_slice(&u32::try_from(size).unwrap_or(u32::MAX).to_be_bytes()),
+            Bytes::new(),
+        ),
         Some(version) => {
-            // The encoder's buffer is not zeroed, so it gets a placeholder instead of the token (behaviour security_33).
+            // The encoder's buffer is not zeroed, so it gets a placeholder instead of the token
+            // (behaviour security_33).
             let request = SaslAuthenticateRequest { auth_bytes: vec![0; size].into() };
-            let frame = encode_request(&request, version, correlation_id, Some(client_id))?.to_bytes();
+            let frame =
+                encode_request(&request, version, correlation_id, Some(client_id))?.to_bytes();
             let end = frame.len() - usize::from(version >= FIRST_FLEXIBLE_VERSION);
             (frame.slice(..end - size), frame.slice(end..))
         }

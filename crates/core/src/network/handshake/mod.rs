@@ -1,4 +1,5 @@
-//! The handshake of a connection, as a list of steps. Each step sends requests until it is done, then the next one starts.
+//! The handshake of a connection, as a list of steps. Each step sends requests until it is done,
+//! then the next one starts.
 //!
 //! | step | purpose |
 //! |---|---|
@@ -25,7 +26,8 @@ use crate::authentication::{SaslCommand, SaslStep, SaslToken};
 
 /// A step of a handshake.
 pub(super) trait HandshakeStep: Send + Debug {
-    /// The first call has no response. Each further call has the response to the request that the step has returned.
+    /// The first call has no response. Each further call has the response to the request that the
+    /// step has returned.
     ///
     /// # Errors
     /// The connection cannot be used.
@@ -70,7 +72,8 @@ pub(super) enum Next {
     LoggedIn {
         session_lifetime: Option<Duration>,
     },
-    /// The step is done. The client must send no requests to the broker for the time `throttle` (KIP-219).
+    /// The step is done. The client must send no requests to the broker for the time `throttle`
+    /// (KIP-219).
     Done {
         throttle: Duration,
     },
@@ -86,7 +89,12 @@ pub(super) enum HandshakeError {
     #[error("the broker rejected ApiVersions: {}: {}", .0, .0.message())]
     AuthenticationFailed(ErrorCode),
     #[error("{reason}")]
-    Authentication { code: Option<ErrorCode>, reason: String, is_retriable: bool, is_wrong_protocol: bool },
+    Authentication {
+        code: Option<ErrorCode>,
+        reason: String,
+        is_retriable: bool,
+        is_wrong_protocol: bool,
+    },
     #[error("the driver has reported a SASL step outside of a login")]
     UnexpectedSaslStep,
     /// The connection leads to a different broker than the metadata says.
@@ -111,7 +119,8 @@ pub(super) struct BrokerIdentity {
 }
 
 impl BrokerIdentity {
-    /// Returns what to check if a connection leads to another broker. `is_mapped` is whether milena.address.map has its address.
+    /// Returns what to check if a connection leads to another broker. `is_mapped` is whether
+    /// milena.address.map has its address.
     pub(super) fn advice(&self, is_mapped: bool) -> &'static str {
         match self.node {
             _ if is_mapped => "check its entry in `milena.address.map`",
@@ -140,7 +149,8 @@ pub(super) struct Handshake {
 }
 
 impl Handshake {
-    /// Starts with this version of ApiVersions. Without `expected` the connection may lead to any broker.
+    /// Starts with this version of ApiVersions. Without `expected` the connection may lead to any
+    /// broker.
     pub(super) fn new(
         first_version: i16,
         expected: Option<BrokerIdentity>,
@@ -222,7 +232,8 @@ pub(super) fn newest_version() -> i16 {
     ApiKey::ApiVersions.stable_versions().max
 }
 
-/// Sends ApiVersions, and repeats it in a lower version if the broker does not support the first one.
+/// Sends ApiVersions, and repeats it in a lower version if the broker does not support the first
+/// one.
 #[derive(Debug)]
 struct NegotiateVersions {
     first_version: i16,
@@ -256,12 +267,12 @@ impl HandshakeStep for NegotiateVersions {
         let Some(outcome) = outcome else { return Ok(self.ask(self.first_version)) };
         let code = outcome.decoder().i16("ApiVersionsResponse.error_code").map(ErrorCode)?;
         if code == ErrorCode::UNSUPPORTED_VERSION && outcome.version > 0 {
-            // The response always has version 0. It contains the supported versions of ApiVersions, or no versions if the broker is older
-            // than KIP-511.
+            // The response always has version 0. It contains the supported versions of ApiVersions,
+            // or no versions if the broker is older than KIP-511.
             let response = ApiVersionsResponse::decode(&mut outcome.decoder(), 0)?;
             let offered = ranges(&response).find(|(key, _)| *key == ApiKey::ApiVersions as i16);
-            let lower =
-                offered.and_then(|(_, range)| range.intersect(VersionRange::new(0, outcome.version - 1)));
+            let lower = offered
+                .and_then(|(_, range)| range.intersect(VersionRange::new(0, outcome.version - 1)));
             return Ok(self.ask(lower.map_or(0, |range| range.max)));
         }
         let response = ApiVersionsResponse::decode(&mut outcome.decoder(), outcome.version)?;
@@ -284,7 +295,10 @@ impl HandshakeStep for NegotiateVersions {
 }
 
 fn ranges(response: &ApiVersionsResponse) -> impl Iterator<Item = (i16, VersionRange)> {
-    response.api_keys.iter().map(|api| (api.api_key, VersionRange::new(api.min_version, api.max_version)))
+    response
+        .api_keys
+        .iter()
+        .map(|api| (api.api_key, VersionRange::new(api.min_version, api.max_version)))
 }
 
 /// From this ApiVersions version on, the broker checks the cluster id and the node id itself.
@@ -294,8 +308,8 @@ const FIRST_METADATA_WITH_CLUSTER_ID: i16 = 2;
 
 /// Compares the cluster id in a metadata response with the expected one.
 ///
-/// From ApiVersions 5 on the broker checks this itself (KIP-1242). Kafka's clients do not check older brokers, and may write to the wrong
-/// cluster.
+/// From ApiVersions 5 on the broker checks this itself (KIP-1242). Kafka's clients do not check
+/// older brokers, and may write to the wrong cluster.
 #[derive(Debug)]
 struct CheckCluster {
     expected: BrokerIdentity,
@@ -311,8 +325,10 @@ impl HandshakeStep for CheckCluster {
         let Some(response) = response else {
             let is_checked =
                 self.expected.node.is_some() && versions.asked_in() >= FIRST_VERSION_WITH_IDENTITY;
-            let known =
-                VersionRange::new(FIRST_METADATA_WITH_CLUSTER_ID, ApiKey::Metadata.stable_versions().max);
+            let known = VersionRange::new(
+                FIRST_METADATA_WITH_CLUSTER_ID,
+                ApiKey::Metadata.stable_versions().max,
+            );
             return Ok(match versions.latest(ApiKey::Metadata, known).filter(|_| !is_checked) {
                 // The request asks for no topics.
                 Some(version) => Next::Act(HandshakeAction::Send(

@@ -1,14 +1,18 @@
 //! How a connection becomes ready: the DNS lookup, the sockets, and the handshake.
 //!
-//! 1. [`NetworkClient::ready`] starts an attempt. The client looks up the host's name, unless addresses from the last lookup are untried.
-//! 2. It opens a socket to the first address, and to further ones in parallel if that does not respond. `ConnectRace` chooses the
-//!    addresses and the times. The first socket that connects wins, and the others are closed.
-//! 3. The `Handshake` chooses the requests for the API versions, the login and the check of the broker's identity. This file sends them.
+//! 1. [`NetworkClient::ready`] starts an attempt. The client looks up the host's name, unless
+//!    addresses from the last lookup are untried.
+//! 2. It opens a socket to the first address, and to further ones in parallel if that does not
+//!    respond. `ConnectRace` chooses the addresses and the times. The first socket that connects
+//!    wins, and the others are closed.
+//! 3. The `Handshake` chooses the requests for the API versions, the login and the check of the
+//!    broker's identity. This file sends them.
 //!
-//! Each of these steps has a timeout. An attempt that fails for good ends in `disconnect`, which starts the reconnect backoff.
+//! Each of these steps has a timeout. An attempt that fails for good ends in `disconnect`, which
+//! starts the reconnect backoff.
 //!
-//! With SASL, the login of step 3 is repeated on the open connection before its session expires (KIP-368). The state stays `Ready` during
-//! that time, but the connection accepts no requests.
+//! With SASL, the login of step 3 is repeated on the open connection before its session expires
+//! (KIP-368). The state stays `Ready` during that time, but the connection accepts no requests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +25,9 @@ use rand::rngs::SmallRng;
 
 use super::NetworkClient;
 use super::state_change::{DisconnectCause, NodeStateChange, StateChange};
-use crate::authentication::{AuthenticationFailure, LoginRefusal, SaslBytes, SaslCommand, SaslStep};
+use crate::authentication::{
+    AuthenticationFailure, LoginRefusal, SaslBytes, SaslCommand, SaslStep,
+};
 use crate::engine::Command;
 use crate::invariant::bug;
 use crate::network::channel::{InFlightRequest, Purpose};
@@ -31,17 +37,18 @@ use crate::network::node_connection::NO_CREDENTIALS;
 use crate::network::{ConnectionId, ConnectionState, Lane, NodeId, NodeLane, OutboundRequest};
 use crate::time::Instant;
 
-/// The shortest SASL session that is renewed on its connection. A shorter one needs a new connection, because Kafka refuses two logins on
-/// one connection within a second.
+/// The shortest SASL session that is renewed on its connection. A shorter one needs a new
+/// connection, because Kafka refuses two logins on one connection within a second.
 const RENEWABLE_LIFETIME_MIN: Duration = Duration::from_secs(2);
 
-/// A connection is used at least this long, so that a very short session cannot cause logins at full speed.
+/// A connection is used at least this long, so that a very short session cannot cause logins at
+/// full speed.
 const SESSION_USE_MIN: Duration = Duration::from_millis(100);
 
 /// The DNS lookup and the sockets.
 impl NetworkClient {
-    /// Whether a request can be sent to the node now or as soon as fewer requests are in flight. If not, starts to connect, if the node is
-    /// known and its backoff is over.
+    /// Whether a request can be sent to the node now or as soon as fewer requests are in flight. If
+    /// not, starts to connect, if the node is known and its backoff is over.
     pub fn ready(&mut self, node: impl Into<NodeLane>, now: Instant) -> bool {
         let node = node.into();
         self.nodes.add_lane(node);
@@ -52,7 +59,8 @@ impl NetworkClient {
         self.is_ready(node, now)
     }
 
-    /// Opens a socket to the next untried address, or looks up the host's name if there is none. Either restarts the setup timeout.
+    /// Opens a socket to the next untried address, or looks up the host's name if there is none.
+    /// Either restarts the setup timeout.
     pub(super) fn begin_attempt(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         match state.begin_attempt(&self.settings.backoffs, &mut self.rng, now) {
@@ -65,10 +73,15 @@ impl NetworkClient {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.addresses.is_resolving = true;
         let host = Arc::clone(&state.broker.node.host);
-        self.output.push_command(Command::Resolve { node: node.id, host, port: state.broker.node.port });
+        self.output.push_command(Command::Resolve {
+            node: node.id,
+            host,
+            port: state.broker.node.port,
+        });
     }
 
-    /// Passes the result of a DNS lookup to all lanes of the node, because the event does not say which of them has asked.
+    /// Passes the result of a DNS lookup to all lanes of the node, because the event does not say
+    /// which of them has asked.
     pub(super) fn handle_resolved(
         &mut self,
         id: NodeId,
@@ -96,31 +109,43 @@ impl NetworkClient {
             return;
         }
         state.addresses.note_lookup(now);
-        let awaits_lookup = state.state == ConnectionState::Connecting && state.addresses.race.is_empty();
+        let awaits_lookup =
+            state.state == ConnectionState::Connecting && state.addresses.race.is_empty();
         match result {
-            // This lane has a socket already, or needs none. Only a successful lookup can show that the broker has moved.
+            // This lane has a socket already, or needs none. Only a successful lookup can show that
+            // the broker has moved.
             Ok(addresses) if !awaits_lookup => self.follow_addresses(node, addresses, now),
             Err(_) if !awaits_lookup => {}
             Ok(addresses) if !addresses.is_empty() => {
                 state.addresses.set_resolved(addresses.clone());
                 self.begin_attempt(node, now);
             }
-            Ok(_) => self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now),
+            Ok(_) => {
+                self.handle_failed_connect(node, &format!("the name `{host}` has no address"), now)
+            }
             Err(reason) => {
-                self.handle_failed_connect(node, &format!("cannot resolve `{host}`: {reason}"), now);
+                self.handle_failed_connect(
+                    node,
+                    &format!("cannot resolve `{host}`: {reason}"),
+                    now,
+                );
             }
         }
     }
 
-    /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found (behaviour connections_60).
+    /// Moves a connection, or an attempt to connect, to the addresses that a lookup has found
+    /// (behaviour connections_60).
     ///
-    /// A broker in Kubernetes or a cloud often returns under the same name at a new address, while the old address drops all packets. The
-    /// open connection would then stay silent for request.timeout.ms, so the client closes it.
+    /// A broker in Kubernetes or a cloud often returns under the same name at a new address, while
+    /// the old address drops all packets. The open connection would then stay silent for
+    /// request.timeout.ms, so the client closes it.
     ///
-    /// This must do no harm if the broker is only slow, and its name returns other addresses with each lookup, as that of a load balancer
-    /// can. So the client waits if a request in flight must not be processed twice, like a produce request without idempotence. It also
-    /// waits for request.timeout.ms after it has closed a connection in this way, and after each late response. Otherwise a broker that
-    /// needs 3 s for a response would lose each connection after a second, and never get to respond.
+    /// This must do no harm if the broker is only slow, and its name returns other addresses with
+    /// each lookup, as that of a load balancer can. So the client waits if a request in flight must
+    /// not be processed twice, like a produce request without idempotence. It also waits for
+    /// request.timeout.ms after it has closed a connection in this way, and after each late
+    /// response. Otherwise a broker that needs 3 s for a response would lose each connection after
+    /// a second, and never get to respond.
     fn follow_addresses(&mut self, node: NodeLane, addresses: &[SocketAddr], now: Instant) {
         // An empty list counts as a failed lookup.
         if addresses.is_empty() {
@@ -129,7 +154,8 @@ impl NetworkClient {
         let is_unresponsive = self.is_unresponsive_for(node);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some(channel) = &state.channel else {
-            // Nothing was sent yet, so a new address simply joins the sockets that are still connecting.
+            // Nothing was sent yet, so a new address simply joins the sockets that are still
+            // connecting.
             if state.state == ConnectionState::Connecting {
                 let has_new_address = state.addresses.race.update(addresses);
                 if has_new_address {
@@ -138,7 +164,8 @@ impl NetworkClient {
             }
             return;
         };
-        let has_moved = state.addresses.connected.is_some_and(|connected| !addresses.contains(&connected));
+        let has_moved =
+            state.addresses.connected.is_some_and(|connected| !addresses.contains(&connected));
         // The end of a share session would release its records, even if no request is in flight.
         let is_safe_to_close = channel.in_flight.are_repeatable() && node.lane != Lane::Share;
         let has_waited = now >= state.addresses.may_follow_name_at;
@@ -147,14 +174,16 @@ impl NetworkClient {
             tracing::info!(
                 node = node.id,
                 address = %state.broker.address,
-                "the broker is not responding, and its host name now resolves to a new address: reconnecting"
+                "the broker is not responding, and its host name now resolves to a new address: \
+                 reconnecting"
             );
             let reason = "it does not respond, and its name has a new address";
             self.disconnect(node, DisconnectCause::Abandoned, reason, now);
         }
     }
 
-    /// Asks the driver for a socket to `address`. `add_to_race` records it as the first attempt at that address, or as a retry.
+    /// Asks the driver for a socket to `address`. `add_to_race` records it as the first attempt at
+    /// that address, or as a retry.
     fn open_socket(
         &mut self,
         node: NodeLane,
@@ -166,11 +195,18 @@ impl NetworkClient {
         add_to_race(&mut state.addresses.race, connection, address);
         let (host, port) = (Arc::clone(&state.broker.node.host), state.broker.node.port);
         self.nodes.bind(node, connection);
-        self.output.push_command(Command::Connect { connection, node: node.id, host, port, address });
+        self.output.push_command(Command::Connect {
+            connection,
+            node: node.id,
+            host,
+            port,
+            address,
+        });
     }
 
-    /// Tries an address of the host again in parallel, because none of them has responded. The new socket replaces that of the previous
-    /// retry, so that sockets do not pile up. A retry does not restart the setup timeout, or the attempt would never end.
+    /// Tries an address of the host again in parallel, because none of them has responded. The new
+    /// socket replaces that of the previous retry, so that sockets do not pile up. A retry does not
+    /// restart the setup timeout, or the attempt would never end.
     pub(super) fn retry_address(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         let Some((address, previous_retry)) = state.addresses.race.next_retry(now) else { return };
@@ -179,14 +215,15 @@ impl NetworkClient {
             self.close_socket(previous_retry);
         }
         self.open_socket(node, address, ConnectRace::record_retry);
-        // The host may have a new address (behaviour connections_60). The sockets do not wait for the lookup, because DNS may be down too.
+        // The host may have a new address (behaviour connections_60). The sockets do not wait for
+        // the lookup, because DNS may be down too.
         if !is_resolving {
             self.start_lookup(node);
         }
     }
 
-    /// Handles a failed attempt: tries the next address immediately. After the last one, waits for the backoff and looks the name up again
-    /// (behaviour connections_16).
+    /// Handles a failed attempt: tries the next address immediately. After the last one, waits for
+    /// the backoff and looks the name up again (behaviour connections_16).
     pub(super) fn handle_failed_connect(&mut self, node: NodeLane, reason: &str, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         state.setup.note_failed_connect();
@@ -197,8 +234,9 @@ impl NetworkClient {
         }
     }
 
-    /// Handles the timeout of a DNS lookup, of a socket that is connecting, or of a step of the handshake. The reason says which of them
-    /// has not answered, because users see it in their errors.
+    /// Handles the timeout of a DNS lookup, of a socket that is connecting, or of a step of the
+    /// handshake. The reason says which of them has not answered, because users see it in their
+    /// errors.
     pub(super) fn handle_setup_timeout(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
         if state.state != ConnectionState::Connecting {
@@ -209,7 +247,8 @@ impl NetworkClient {
             };
             return self.disconnect(node, DisconnectCause::SetupFailed, reason, now);
         }
-        // Give up the last address, so that the next one can start. Without any socket, the attempt was still waiting for its lookup.
+        // Give up the last address, so that the next one can start. Without any socket, the attempt
+        // was still waiting for its lookup.
         match state.addresses.race.give_up_last() {
             Some(connection) => {
                 self.close_socket(connection);
@@ -236,7 +275,8 @@ impl NetworkClient {
 
 /// The handshake, and new logins before a SASL session ends.
 impl NetworkClient {
-    /// Handles a certificate error, a TLS alert, or a listener that disagrees with the client about the use of TLS.
+    /// Handles a certificate error, a TLS alert, or a listener that disagrees with the client about
+    /// the use of TLS.
     pub(super) fn handle_tls_failure(
         &mut self,
         connection: ConnectionId,
@@ -246,21 +286,39 @@ impl NetworkClient {
     ) {
         let Some(node) = self.nodes.node_of(connection) else { return };
         if self.state(node) == ConnectionState::Ready {
-            // Both sides have accepted each other, so this is no failed authentication (behaviour security_61).
+            // Both sides have accepted each other, so this is no failed authentication (behaviour
+            // security_61).
             return self.disconnect(node, DisconnectCause::Lost, &reason, now);
         }
-        let error =
-            HandshakeError::Authentication { code: None, reason, is_retriable: false, is_wrong_protocol };
-        self.fail_handshake(node, connection, &error, cause_of_failed_handshake(&error, false), now);
+        let error = HandshakeError::Authentication {
+            code: None,
+            reason,
+            is_retriable: false,
+            is_wrong_protocol,
+        };
+        self.fail_handshake(
+            node,
+            connection,
+            &error,
+            cause_of_failed_handshake(&error, false),
+            now,
+        );
     }
 
-    /// Handles the next step of the SASL mechanism. The driver computes it, because the core has no secrets.
-    pub(super) fn handle_sasl_step(&mut self, connection: ConnectionId, step: SaslStep, now: Instant) {
+    /// Handles the next step of the SASL mechanism. The driver computes it, because the core has no
+    /// secrets.
+    pub(super) fn handle_sasl_step(
+        &mut self,
+        connection: ConnectionId,
+        step: SaslStep,
+        now: Instant,
+    ) {
         let Some(node) = self.nodes.node_of(connection) else { return };
         self.continue_handshake(node, connection, HandshakeInput::Sasl(step), now);
     }
 
-    /// Passes `input` to a connection's handshake, and does what that asks for. Closes the connection if the handshake fails.
+    /// Passes `input` to a connection's handshake, and does what that asks for. Closes the
+    /// connection if the handshake fails.
     pub(super) fn continue_handshake(
         &mut self,
         node: NodeLane,
@@ -279,18 +337,24 @@ impl NetworkClient {
         self.fail_handshake(node, connection, &error, cause, now);
     }
 
-    /// Lets a connection whose login has failed wait for the shared backoff. Returns the cause that replaces `cause`, so that no caller
-    /// gets an error yet (behaviour security_69).
-    fn join_login_outage(&mut self, node: NodeLane, cause: DisconnectCause, now: Instant) -> DisconnectCause {
+    /// Lets a connection whose login has failed wait for the shared backoff. Returns the cause that
+    /// replaces `cause`, so that no caller gets an error yet (behaviour security_69).
+    fn join_login_outage(
+        &mut self,
+        node: NodeLane,
+        cause: DisconnectCause,
+        now: Instant,
+    ) -> DisconnectCause {
         let retry_at = self.login_outage.note_failure(&mut self.rng, now);
         if let Some(state) = self.nodes.expected_mut(node) {
             state.setup.login_retry_at = retry_at;
         }
 
         match cause {
-            DisconnectCause::AuthenticationFailed { code, .. } => {
-                DisconnectCause::LoginRefused { code, is_overdue: self.login_outage.is_overdue(now) }
-            }
+            DisconnectCause::AuthenticationFailed { code, .. } => DisconnectCause::LoginRefused {
+                code,
+                is_overdue: self.login_outage.is_overdue(now),
+            },
             // An error such as HTTP 503 says nothing about the credentials, however long it lasts.
             retriable => retriable,
         }
@@ -304,7 +368,9 @@ impl NetworkClient {
         now: Instant,
     ) -> Result<(), HandshakeError> {
         let correlation_id = self.ids.next_correlation();
-        let Some(channel) = self.nodes.get_mut(node).and_then(|state| state.channel_mut(connection)) else {
+        let Some(channel) =
+            self.nodes.get_mut(node).and_then(|state| state.channel_mut(connection))
+        else {
             return Ok(());
         };
         let in_flight = |purpose, api, version| InFlightRequest {
@@ -331,16 +397,25 @@ impl NetworkClient {
             }
             Some(HandshakeAction::AskMechanism(command)) => self.output.push_command(sasl(command)),
             Some(HandshakeAction::SendToken(token, version)) => {
-                // A token is a secret, so it has a command of its own, and is never copied into an ordinary frame (behaviour security_33).
+                // A token is a secret, so it has a command of its own, and is never copied into an
+                // ordinary frame (behaviour security_33).
                 let transmit = frame_token(token.bytes, version, correlation_id, client_id)?;
                 self.output.push_command(sasl(transmit));
                 let api = ApiKey::SaslAuthenticate;
                 match version {
-                    Some(version) => channel.in_flight.push(in_flight(Purpose::Handshake, api, version)),
-                    // A broker from before KIP-152 takes the token without a request around it, and replies without a header.
-                    None if token.has_reply => channel.in_flight.push(in_flight(Purpose::BareToken, api, 0)),
-                    // Such a broker sends nothing after the last token of GSSAPI. An empty reply lets the mechanism go on.
-                    None => self.output.push_command(sasl(SaslCommand::Reply(SaslBytes(Bytes::new())))),
+                    Some(version) => {
+                        channel.in_flight.push(in_flight(Purpose::Handshake, api, version))
+                    }
+                    // A broker from before KIP-152 takes the token without a request around it, and
+                    // replies without a header.
+                    None if token.has_reply => {
+                        channel.in_flight.push(in_flight(Purpose::BareToken, api, 0))
+                    }
+                    // Such a broker sends nothing after the last token of GSSAPI. An empty reply
+                    // lets the mechanism go on.
+                    None => {
+                        self.output.push_command(sasl(SaslCommand::Reply(SaslBytes(Bytes::new()))))
+                    }
                 }
             }
         }
@@ -382,8 +457,8 @@ impl NetworkClient {
         if matches!(error, HandshakeError::Authentication { .. }) {
             self.metrics.note_failed_login(connection, now);
         }
-        // The client changes its cluster only if all bootstrap addresses report the same new id, so it remembers what each of them has
-        // reported (behaviour metadata_62).
+        // The client changes its cluster only if all bootstrap addresses report the same new id, so
+        // it remembers what each of them has reported (behaviour metadata_62).
         if let HandshakeError::Misrouted { found: Some(cluster_id), .. } = error
             && let Some(state) = self.nodes.get_mut(node)
             && let Some(address) = state.addresses.connected
@@ -399,16 +474,19 @@ impl NetworkClient {
             _ => error.to_string(),
         };
         self.disconnect(node, cause, &reason, now);
-        if matches!(cause, DisconnectCause::AuthenticationFailed { .. }) && !self.has_lasting_connection() {
+        if matches!(cause, DisconnectCause::AuthenticationFailed { .. })
+            && !self.has_lasting_connection()
+        {
             self.connect_to_untried_nodes(now);
         }
     }
 
     /// Finds out whether the other brokers refuse the client too.
     ///
-    /// One refusal cannot tell a wrong password from one misconfigured broker, so the client fails all waiting calls only when every node
-    /// has failed. Without these attempts, a node that no request needs might never be tried, and the calls would wait for their timeouts
-    /// instead (behaviours security_30, security_31).
+    /// One refusal cannot tell a wrong password from one misconfigured broker, so the client fails
+    /// all waiting calls only when every node has failed. Without these attempts, a node that no
+    /// request needs might never be tried, and the calls would wait for their timeouts instead
+    /// (behaviours security_30, security_31).
     fn connect_to_untried_nodes(&mut self, now: Instant) {
         let untried = self.nodes.mains().filter(|(_, state)| !state.has_failed_to_connect());
         let untried: Vec<NodeId> = untried.map(|(id, _)| id).collect();
@@ -417,11 +495,13 @@ impl NetworkClient {
         }
     }
 
-    /// Returns the error for all callers if, after `change`, every node has failed and at least one failure was an authentication error.
+    /// Returns the error for all callers if, after `change`, every node has failed and at least one
+    /// failure was an authentication error.
     ///
-    /// The other nodes may have failed in any way. If two brokers refuse the password and the third one is down, the refusal is still the
-    /// error that helps the user. A retiring bootstrap connection does not count as a success, because a certificate may be valid for the
-    /// bootstrap name but not for the advertised names.
+    /// The other nodes may have failed in any way. If two brokers refuse the password and the third
+    /// one is down, the refusal is still the error that helps the user. A retiring bootstrap
+    /// connection does not count as a success, because a certificate may be valid for the bootstrap
+    /// name but not for the advertised names.
     pub(crate) fn authentication_failure_of_all_nodes(
         &self,
         change: &NodeStateChange,
@@ -443,8 +523,10 @@ impl NetworkClient {
 
     /// Returns the refusal if `change` is part of a login outage, and no other connection works.
     pub(crate) fn login_refusal(&self, change: &NodeStateChange) -> Option<LoginRefusal> {
-        let StateChange::Disconnected { cause: DisconnectCause::LoginRefused { code, is_overdue }, .. } =
-            change.change
+        let StateChange::Disconnected {
+            cause: DisconnectCause::LoginRefused { code, is_overdue },
+            ..
+        } = change.change
         else {
             return None;
         };
@@ -455,10 +537,13 @@ impl NetworkClient {
         Some(LoginRefusal { failure, is_overdue })
     }
 
-    /// Logs in again, or closes the connection if its session is too short for that. No request is in flight (behaviour security_29).
+    /// Logs in again, or closes the connection if its session is too short for that. No request is
+    /// in flight (behaviour security_29).
     pub(super) fn renew_session(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.expected_mut(node) else { return };
-        let Some(channel) = &mut state.channel else { return bug!("{node:?} has a session, but no socket") };
+        let Some(channel) = &mut state.channel else {
+            return bug!("{node:?} has a session, but no socket");
+        };
         let lifetime = channel.handshake.session_lifetime();
         let is_renewable = lifetime.is_some_and(|lifetime| lifetime >= RENEWABLE_LIFETIME_MIN);
         if !is_renewable {
@@ -477,14 +562,16 @@ impl NetworkClient {
     }
 }
 
-/// Returns how long after a login the client logs in again: after 85 to 95 % of the session's lifetime, as in Java. The rest of the
-/// lifetime is left for the requests in flight, and the jitter keeps connections that have started together from pausing together.
+/// Returns how long after a login the client logs in again: after 85 to 95 % of the session's
+/// lifetime, as in Java. The rest of the lifetime is left for the requests in flight, and the
+/// jitter keeps connections that have started together from pausing together.
 fn renewal_delay(lifetime: Duration, rng: &mut SmallRng) -> Duration {
     lifetime.mul_f64(rng.random_range(0.85..0.95)).max(SESSION_USE_MIN)
 }
 
-/// Classifies a failed handshake. `AuthenticationFailed` is only for a refusal that another attempt would get too, because callers receive
-/// it as an error instead of waiting for that attempt (behaviour security_30).
+/// Classifies a failed handshake. `AuthenticationFailed` is only for a refusal that another attempt
+/// would get too, because callers receive it as an error instead of waiting for that attempt
+/// (behaviour security_30).
 fn cause_of_failed_handshake(error: &HandshakeError, is_renewal: bool) -> DisconnectCause {
     match *error {
         HandshakeError::Decode(_) => DisconnectCause::ProtocolViolation,

@@ -1,12 +1,15 @@
 //! The connections to all brokers, without sockets (Kafka: `NetworkClient`).
 //!
-//! The driver owns it. It passes events to [`NetworkClient::handle_event`] and requests to [`NetworkClient::send`], and calls
-//! [`NetworkClient::poll`] for the timeouts. Then it polls the next commands ([`NetworkClient::poll_command`]), the results of requests
-//! ([`NetworkClient::poll_response`]) and the state changes of connections ([`NetworkClient::poll_state_change`]).
+//! The driver owns it. It passes events to [`NetworkClient::handle_event`] and requests to
+//! [`NetworkClient::send`], and calls [`NetworkClient::poll`] for the timeouts. Then it polls the
+//! next commands ([`NetworkClient::poll_command`]), the results of requests
+//! ([`NetworkClient::poll_response`]) and the state changes of connections
+//! ([`NetworkClient::poll_state_change`]).
 //!
 //! # The life of a connection
 //!
-//! [`NetworkClient::set_nodes`] says which brokers exist. Each of them has one connection for each [`Lane`] that is in use:
+//! [`NetworkClient::set_nodes`] says which brokers exist. Each of them has one connection for each
+//! [`Lane`] that is in use:
 //!
 //! ```text
 //!                ready()               a socket connects                        the handshake ends
@@ -15,15 +18,18 @@
 //!      └───────────────────────┴──────────── disconnect() ──────────┴──────────────────────────────────┘
 //! ```
 //!
-//! Start with `connect.rs` for the way to the right, `requests.rs` for the state `Ready`, and `disconnect.rs` for the way back.
+//! Start with `connect.rs` for the way to the right, `requests.rs` for the state `Ready`, and
+//! `disconnect.rs` for the way back.
 //!
 //! # What callers can rely on
 //!
-//! * Each request that `send` accepts gets exactly one result. It is never sent a second time, because only its owner knows whether that
-//!   is safe.
-//! * When a connection ends, all its requests in flight fail in the order in which they were sent, except for acks=0 requests that were
-//!   written. Later events of its socket are ignored, so a late response cannot contradict such a failure.
-//! * A connection that has ended stays closed until the node is needed again, and after a failure also for the reconnect backoff.
+//! * Each request that `send` accepts gets exactly one result. It is never sent a second time,
+//!   because only its owner knows whether that is safe.
+//! * When a connection ends, all its requests in flight fail in the order in which they were sent,
+//!   except for acks=0 requests that were written. Later events of its socket are ignored, so a
+//!   late response cannot contradict such a failure.
+//! * A connection that has ended stays closed until the node is needed again, and after a failure
+//!   also for the reconnect backoff.
 //! * An unresponsive broker is only marked and reported. The mark alone fails no request.
 
 mod connect;
@@ -57,7 +63,8 @@ use super::login_outage::LoginOutage;
 use super::node_connection::NodeConnection;
 use super::route::Router;
 use super::{
-    ClientResponse, ConnectionState, FetchSample, Lane, NodeId, NodeLane, OtherCluster, SizeController,
+    ClientResponse, ConnectionState, FetchSample, Lane, NodeId, NodeLane, OtherCluster,
+    SizeController,
 };
 use crate::config::ClientConfig;
 use crate::engine::{Command, Event};
@@ -69,18 +76,21 @@ use crate::warnings::Warnings;
 #[derive(Debug)]
 pub struct NetworkClient {
     settings: NetworkSettings,
-    /// Whether requests in flight still wait for a broker that has left the metadata. A producer sets this if it could not retry them, or
-    /// if a retry could duplicate records.
+    /// Whether requests in flight still wait for a broker that has left the metadata. A producer
+    /// sets this if it could not retry them, or if a retry could duplicate records.
     pub(crate) awaits_removed_brokers: bool,
-    /// The connection to each node and lane, with its sockets, its requests in flight and its history.
+    /// The connection to each node and lane, with its sockets, its requests in flight and its
+    /// history.
     nodes: ClusterConnectionStates,
     /// Whether a broker has ever returned metadata. It stays true during a rebootstrap.
     was_bootstrapped: bool,
     login_outage: LoginOutage,
-    /// A version number for the set of unresponsive nodes. See [`responsiveness_changes`](Self::responsiveness_changes).
+    /// A version number for the set of unresponsive nodes. See
+    /// [`responsiveness_changes`](Self::responsiveness_changes).
     responsiveness_changes: u64,
     ids: IdCounters,
-    /// The source of the jitter in backoffs and timeouts, and of the choice among equally good nodes.
+    /// The source of the jitter in backoffs and timeouts, and of the choice among equally good
+    /// nodes.
     rng: SmallRng,
     output: NetworkOutput,
     metrics: ConnectionMetrics,
@@ -110,7 +120,9 @@ impl NetworkClient {
     pub fn handle_event(&mut self, event: Event, now: Instant) {
         self.metrics.note_event(&event, now);
         match event {
-            Event::Resolved { node, host, result } => self.handle_resolved(node, &host, result, now),
+            Event::Resolved { node, host, result } => {
+                self.handle_resolved(node, &host, result, now)
+            }
             Event::Connected { connection } => self.handle_connected(connection, now),
             Event::TlsFailed { connection, reason, is_wrong_protocol } => {
                 self.handle_tls_failure(connection, reason, is_wrong_protocol, now);
@@ -133,7 +145,8 @@ impl NetworkClient {
         Some(command)
     }
 
-    /// The next completed request: first those that could not be sent, then the others in the order of completion.
+    /// The next completed request: first those that could not be sent, then the others in the order
+    /// of completion.
     pub fn poll_response(&mut self) -> Option<ClientResponse> {
         self.output.pop_response()
     }
@@ -143,7 +156,8 @@ impl NetworkClient {
         self.output.pop_state_change()
     }
 
-    /// Whether [`poll_response`](Self::poll_response) or [`poll_state_change`](Self::poll_state_change) has a result.
+    /// Whether [`poll_response`](Self::poll_response) or
+    /// [`poll_state_change`](Self::poll_state_change) has a result.
     pub(crate) fn has_pending_results(&self) -> bool {
         self.output.has_results()
     }
@@ -178,7 +192,8 @@ impl NetworkClient {
         state.state == ConnectionState::Disconnected && now < state.setup.retry_at()
     }
 
-    /// When to check the node again, if no event comes before: the end of its backoff or throttling.
+    /// When to check the node again, if no event comes before: the end of its backoff or
+    /// throttling.
     pub fn poll_delay(&self, node: impl Into<NodeLane>, now: Instant) -> Instant {
         let Some(state) = self.nodes.get(node.into()) else { return Instant::FAR_FUTURE };
         let throttled_until = state.responsiveness.throttled_until;
@@ -189,8 +204,8 @@ impl NetworkClient {
         }
     }
 
-    /// The reason why the node is unavailable, with its address: the client cannot connect, or the node does not respond. `None` if the
-    /// node responds, or no connection to it is needed.
+    /// The reason why the node is unavailable, with its address: the client cannot connect, or the
+    /// node does not respond. `None` if the node responds, or no connection to it is needed.
     pub fn unavailability(&self, node: impl Into<NodeLane>, now: Instant) -> Option<Arc<str>> {
         self.nodes.get(node.into())?.unavailability(now)
     }
@@ -225,13 +240,19 @@ impl NetworkClient {
         Some(now - oldest.sent_at)
     }
 
-    /// Returns the controller that chooses the sizes of produce requests or fetches for this connection.
+    /// Returns the controller that chooses the sizes of produce requests or fetches for this
+    /// connection.
     pub(crate) fn sizes(&self, node: impl Into<NodeLane>) -> &SizeController {
         self.nodes.sizes(node.into())
     }
 
     /// Passes the records of a decoded fetch response to the [`SizeController`].
-    pub(crate) fn note_fetched_records(&mut self, node: NodeId, sample: FetchSample, took: Duration) {
+    pub(crate) fn note_fetched_records(
+        &mut self,
+        node: NodeId,
+        sample: FetchSample,
+        took: Duration,
+    ) {
         if let Some(state) = self.nodes.get_mut((node, Lane::Fetch).into()) {
             state.sizes.on_fetched_records(sample, took);
         }
@@ -241,7 +262,8 @@ impl NetworkClient {
         &self.metrics.client
     }
 
-    /// Checks the connections, and that no request would get two results. For tests and the simulation.
+    /// Checks the connections, and that no request would get two results. For tests and the
+    /// simulation.
     ///
     /// # Panics
     /// If an invariant is broken.
@@ -251,7 +273,10 @@ impl NetworkClient {
         let mut tokens: Vec<_> = self.output.result_tokens().collect();
         for request in channels.flat_map(|channel| channel.in_flight.iter()) {
             if let Purpose::Client(token) = request.purpose {
-                assert!(!tokens.contains(&token), "{token:?} is in flight twice, or has a result too");
+                assert!(
+                    !tokens.contains(&token),
+                    "{token:?} is in flight twice, or has a result too"
+                );
                 tokens.push(token);
             }
         }

@@ -9,9 +9,11 @@ use crate::engine::Command;
 use crate::network::channel::{InFlightRequest, InFlightRequests, Purpose};
 use crate::network::{ClientResponse, NodeLane, RequestFailure, RequestToken, Response};
 
-/// The queues through which the `NetworkClient` affects the rest of the client. It never calls back.
+/// The queues through which the `NetworkClient` affects the rest of the client. It never calls
+/// back.
 ///
-/// The owner empties all queues in each turn, so their lengths are bounded by the events of one turn and the requests in flight.
+/// The owner empties all queues in each turn, so their lengths are bounded by the events of one
+/// turn and the requests in flight.
 #[derive(Debug, Default)]
 pub(super) struct NetworkOutput {
     commands: VecDeque<Command>,
@@ -31,13 +33,14 @@ impl NetworkOutput {
         self.state_changes.push_back(change);
     }
 
-    /// Adds the result of a request that was never in flight, because it could not be encoded for its broker.
+    /// Adds the result of a request that was never in flight, because it could not be encoded for
+    /// its broker.
     pub(super) fn abort_request(&mut self, response: ClientResponse) {
         self.aborted.push_back(response);
     }
 
-    /// Adds the result of a request that the caller has removed from those in flight. A request of the handshake has no owner that waits
-    /// for it, so it gets no result.
+    /// Adds the result of a request that the caller has removed from those in flight. A request of
+    /// the handshake has no owner that waits for it, so it gets no result.
     pub(super) fn complete_request(
         &mut self,
         node: NodeLane,
@@ -51,9 +54,14 @@ impl NetworkOutput {
     }
 
     /// Removes the acks=0 requests that are complete, and adds an empty response for each.
-    pub(super) fn complete_written_requests(&mut self, node: NodeLane, requests: &mut InFlightRequests) {
+    pub(super) fn complete_written_requests(
+        &mut self,
+        node: NodeLane,
+        requests: &mut InFlightRequests,
+    ) {
         while let Some(request) = requests.take_written() {
-            let response = Response { version: request.version, body: Bytes::new(), elements_max: 0 };
+            let response =
+                Response { version: request.version, body: Bytes::new(), elements_max: 0 };
             self.complete_request(node, &request, Ok(response));
         }
     }

@@ -2,12 +2,15 @@
 //!
 //! Each accepted request gets exactly one result, in one of four ways:
 //!
-//! * It cannot be encoded in a version that the broker supports. It then fails at once, and is never in flight.
-//! * Its response arrives. A broker responds in the order of the requests, so the correlation id is only checked, and never searched for.
+//! * It cannot be encoded in a version that the broker supports. It then fails at once, and is
+//!   never in flight.
+//! * Its response arrives. A broker responds in the order of the requests, so the correlation id is
+//!   only checked, and never searched for.
 //! * It expects no response (acks=0), the socket has taken it, and all earlier requests have ended.
 //! * Its connection ends, and `disconnect` fails it.
 //!
-//! In the last three cases, the request leaves those in flight in the same call that queues its result, so it cannot get a second one.
+//! In the last three cases, the request leaves those in flight in the same call that queues its
+//! result, so it cannot get a second one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,20 +25,22 @@ use crate::network::channel::{InFlightRequest, Purpose};
 use crate::network::handshake::HandshakeInput;
 use crate::network::node_connection::NodeConnection;
 use crate::network::{
-    ClientRequest, ClientResponse, ConnectionId, ConnectionState, NodeApiVersions, NodeLane, RequestFailure,
-    RequestOwner, RequestToken, Response,
+    ClientRequest, ClientResponse, ConnectionId, ConnectionState, NodeApiVersions, NodeLane,
+    RequestFailure, RequestOwner, RequestToken, Response,
 };
 use crate::time::Instant;
 
-/// The limit for the array elements of a response in a handshake. The longest real array has the brokers of the cluster.
+/// The limit for the array elements of a response in a handshake. The longest real array has the
+/// brokers of the cluster.
 const HANDSHAKE_ELEMENTS_MAX: usize = 1 << 16;
 
-/// After the handshake, a response may have one array element for every this many bytes of milena.response.max.bytes. By default, that is
-/// enough for the metadata of 400,000 partitions with three replicas.
+/// After the handshake, a response may have one array element for every this many bytes of
+/// milena.response.max.bytes. By default, that is enough for the metadata of 400,000 partitions
+/// with three replicas.
 const BYTES_PER_ELEMENT: usize = 32;
 
-/// The minimum limit for array elements. Fetch responses may exceed milena.response.max.bytes, so a low value of that setting must not
-/// reject them.
+/// The minimum limit for array elements. Fetch responses may exceed milena.response.max.bytes, so a
+/// low value of that setting must not reject them.
 const ELEMENTS_ALWAYS_ALLOWED: usize = 1 << 20;
 
 impl NetworkClient {
@@ -82,7 +87,8 @@ impl NetworkClient {
         let (version, frame) = match self.encode_request(node, request, correlation_id) {
             Ok(encoded) => encoded,
             Err(failure) => {
-                // The owner gets this failure like any other result, so it needs only one place to handle them all.
+                // The owner gets this failure like any other result, so it needs only one place to
+                // handle them all.
                 self.output.abort_request(ClientResponse {
                     token,
                     node,
@@ -115,8 +121,8 @@ impl NetworkClient {
         token
     }
 
-    /// Encodes a request in the newest version that its owner allows, and that both this client and the broker support. Returns that
-    /// version and the frame.
+    /// Encodes a request in the newest version that its owner allows, and that both this client and
+    /// the broker support. Returns that version and the frame.
     fn encode_request(
         &self,
         node: NodeLane,
@@ -129,7 +135,8 @@ impl NetworkClient {
         match message.encode(version, correlation_id, &self.settings.client_id) {
             Ok(frame) => Ok((version, frame)),
             Err(error) => {
-                // A field of the request may exist only in later versions. The user cannot choose a version, but can upgrade the broker.
+                // A field of the request may exist only in later versions. The user cannot choose a
+                // version, but can upgrade the broker.
                 let fits = |later: &i16| message.encode(*later, correlation_id, "").is_ok();
                 let Some(first) = (version + 1..=allowed.max).find(fits) else {
                     return Err(RequestFailure::Encode(Arc::new(error)));
@@ -153,7 +160,8 @@ impl NetworkClient {
     /// The version to use for a request of `api` to a connected node.
     ///
     /// # Errors
-    /// [`RequestFailure::UnsupportedVersion`] if there is no common version, or the node is not connected.
+    /// [`RequestFailure::UnsupportedVersion`] if there is no common version, or the node is not
+    /// connected.
     pub fn api_version_for(
         &self,
         node: impl Into<NodeLane>,
@@ -177,28 +185,32 @@ impl NetworkClient {
         })
     }
 
-    /// Sends no requests to the node for `time`, because the broker has requested this (KIP-219). Never shortens an earlier throttling.
+    /// Sends no requests to the node for `time`, because the broker has requested this (KIP-219).
+    /// Never shortens an earlier throttling.
     pub fn throttle(&mut self, node: impl Into<NodeLane>, time: Duration, now: Instant) {
         if let Some(state) = self.nodes.get_mut(node.into()) {
             state.throttle(time, now);
         }
     }
 
-    /// Notes that the socket has taken a request that expects no response (acks=0), and completes it unless an earlier one is in flight.
+    /// Notes that the socket has taken a request that expects no response (acks=0), and completes
+    /// it unless an earlier one is in flight.
     pub(super) fn handle_transmitted(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
         channel.last_used = now;
         channel.in_flight.note_written();
         self.output.complete_written_requests(node, &mut channel.in_flight);
-        // With acks=0 no response will show that the broker is alive, so it has to be enough that nothing is waiting any more.
+        // With acks=0 no response will show that the broker is alive, so it has to be enough that
+        // nothing is waiting any more.
         if state.in_flight() == 0 {
             self.mark_responsive(node, now);
         }
     }
 
-    /// Handles bytes that are still moving on a slow link. They show that the broker is alive, so they restart the timeouts of the
-    /// requests in flight. Sending those again would only make the link slower (behaviours unhealthy_60, unhealthy_65).
+    /// Handles bytes that are still moving on a slow link. They show that the broker is alive, so
+    /// they restart the timeouts of the requests in flight. Sending those again would only make the
+    /// link slower (behaviours unhealthy_60, unhealthy_65).
     pub(super) fn handle_progressed(&mut self, connection: ConnectionId, now: Instant) {
         let Some((node, state)) = self.nodes.of_socket(connection) else { return };
         let Some(channel) = state.channel_mut(connection) else { return };
@@ -217,16 +229,19 @@ impl NetworkClient {
             channel.last_used = now;
             return;
         }
-        // The request stays in flight until the frame is known to be its response. Otherwise `disconnect` could not fail it, and its owner
-        // would never get a result.
+        // The request stays in flight until the frame is known to be its response. Otherwise
+        // `disconnect` could not fail it, and its owner would never get a result.
         let body = match body_of(frame, channel.in_flight.next_to_answer()) {
             Ok(body) => body,
-            Err(reason) => return self.disconnect(node, DisconnectCause::ProtocolViolation, &reason, now),
+            Err(reason) => {
+                return self.disconnect(node, DisconnectCause::ProtocolViolation, &reason, now);
+            }
         };
         let Some(request) = channel.in_flight.take_answered() else {
             return bug!("{node:?} has lost the request of a response");
         };
-        // The results of these batches come before the response. If that names a new leader, they must not be sent to it again.
+        // The results of these batches come before the response. If that names a new leader, they
+        // must not be sent to it again.
         self.output.complete_written_requests(node, &mut channel.in_flight);
         // Repeated logins must not keep an idle connection open (behaviour security_29).
         if !request.is_handshake() {
@@ -242,9 +257,11 @@ impl NetworkClient {
         let response = response_to(&request, body, self.settings.max_response_size);
         state.note_response(&request, self.settings.min_silence, now);
         if request.is_handshake() {
-            // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a response could never complete two steps.
+            // Each step has its own timeout, as in Java. Otherwise a broker that needs 6 s for a
+            // response could never complete two steps.
             state.setup.deadline = Some(now + self.settings.handshake_timeout());
-            // An unresponsive broker keeps its mark until the handshake is complete, because it may answer and still refuse the client.
+            // An unresponsive broker keeps its mark until the handshake is complete, because it may
+            // answer and still refuse the client.
             self.continue_handshake(node, connection, HandshakeInput::Response(&response), now);
         } else {
             self.mark_responsive(node, now);
@@ -255,12 +272,16 @@ impl NetworkClient {
     }
 }
 
-/// Returns the body of a response after checking that it belongs to `request`, the oldest one that expects a response.
+/// Returns the body of a response after checking that it belongs to `request`, the oldest one that
+/// expects a response.
 ///
 /// # Errors
-/// How the broker has violated the protocol. No later response on this connection could be matched with its request either.
+/// How the broker has violated the protocol. No later response on this connection could be matched
+/// with its request either.
 fn body_of(frame: Bytes, request: Option<&InFlightRequest>) -> Result<Bytes, String> {
-    let Some(request) = request else { return Err("received a response without a request".to_owned()) };
+    let Some(request) = request else {
+        return Err("received a response without a request".to_owned());
+    };
     if request.purpose == Purpose::BareToken {
         return Ok(frame);
     }
@@ -269,13 +290,16 @@ fn body_of(frame: Bytes, request: Option<&InFlightRequest>) -> Result<Bytes, Str
         .map_err(|error| format!("cannot decode the response header: {error}"))?;
     if correlation_id != request.correlation_id {
         let expected = request.correlation_id;
-        return Err(format!("received a response with correlation id {correlation_id}, expected {expected}"));
+        return Err(format!(
+            "received a response with correlation id {correlation_id}, expected {expected}"
+        ));
     }
     decoder.raw(decoder.remaining(), "ResponseBody").map_err(|error| error.to_string())
 }
 
-/// Adds the limit for decoding to a body. An array element of a few bytes can need a hundred bytes of memory, so without a limit a hostile
-/// broker could make the client allocate many times the size of a response, even before the login.
+/// Adds the limit for decoding to a body. An array element of a few bytes can need a hundred bytes
+/// of memory, so without a limit a hostile broker could make the client allocate many times the
+/// size of a response, even before the login.
 fn response_to(request: &InFlightRequest, body: Bytes, max_response_size: usize) -> Response {
     let elements_max = if request.is_handshake() {
         HANDSHAKE_ELEMENTS_MAX

@@ -1,4 +1,5 @@
-//! Selects a broker for requests that any broker can answer, and the next one if that does not respond.
+//! Selects a broker for requests that any broker can answer, and the next one if that does not
+//! respond.
 
 use std::time::Duration;
 
@@ -12,25 +13,28 @@ use crate::time::Instant;
 /// After this many failures in a row, another attempt to connect does not delay a rebootstrap.
 const PROMISING_ATTEMPTS_MAX: u32 = 4;
 
-/// If no broker is connected, the client connects to the next one in parallel after this time. The time doubles for each further one. 5 ms
-/// are longer than a handshake within a data centre, and too short to notice if the first broker is dead (behaviour unhealthy_39). With
-/// slower networks the client opens some connections that it does not need.
+/// If no broker is connected, the client connects to the next one in parallel after this time. The
+/// time doubles for each further one. 5 ms are longer than a handshake within a data centre, and
+/// too short to notice if the first broker is dead (behaviour unhealthy_39). With slower networks
+/// the client opens some connections that it does not need.
 const CONNECT_STAGGER: Duration = Duration::from_millis(5);
 
 /// The maximum of this delay, as in RFC 8305.
 const CONNECT_STAGGER_MAX: Duration = Duration::from_millis(250);
 
-/// A host that has not responded to the last attempt, nor to the current one for this time, is probably gone.
+/// A host that has not responded to the last attempt, nor to the current one for this time, is
+/// probably gone.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long requests for any broker avoid a deprioritized one.
 const DEPRIORITIZED_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Once more brokers than this are deprioritized, the client stops connecting to further ones, because so many agreeing responses are
-/// probably right.
+/// Once more brokers than this are deprioritized, the client stops connecting to further ones,
+/// because so many agreeing responses are probably right.
 const DEPRIORITIZED_MAX: usize = 3;
 
-/// A connection whose oldest request has waited this long is used last. A leader with a dead follower holds up all its responses.
+/// A connection whose oldest request has waited this long is used last. A leader with a dead
+/// follower holds up all its responses.
 const STALLED_AFTER: Duration = Duration::from_millis(250);
 
 /// The selected node, and whether it is ready.
@@ -51,7 +55,8 @@ pub enum NodeReadiness {
     Ready,
     /// The node is connecting, and no connected node is available.
     Connecting,
-    /// The node can be connected. No other node is available, and the current connection attempts have taken too long.
+    /// The node can be connected. No other node is available, and the current connection attempts
+    /// have taken too long.
     CanConnect,
 }
 
@@ -59,14 +64,16 @@ pub enum NodeReadiness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum NodeAvailability {
     Ready,
-    /// The connection is ready, but the client wants to close it as soon as it is idle and a broker from the metadata is ready.
+    /// The connection is ready, but the client wants to close it as soon as it is idle and a broker
+    /// from the metadata is ready.
     ReadyButRetiring,
     /// The node is connecting, and it is too early to start another attempt in parallel.
     Connecting,
     CanConnect,
     CanConnectButUnresponsive,
-    /// The node is connecting, but the current attempts have taken so long that their hosts may be dead. This ranks below the nodes that
-    /// can be connected, so that one dead bootstrap address does not hold up the client for its whole connection setup timeout.
+    /// The node is connecting, but the current attempts have taken so long that their hosts may be
+    /// dead. This ranks below the nodes that can be connected, so that one dead bootstrap address
+    /// does not hold up the client for its whole connection setup timeout.
     ConnectingSlowly,
 }
 
@@ -82,44 +89,56 @@ impl NodeAvailability {
 
 /// How well a node is suited for a request that any broker can answer. The lowest rank wins.
 ///
-/// Ranks are compared field by field from the top, so the order of the fields is the order of the criteria.
+/// Ranks are compared field by field from the top, so the order of the fields is the order of the
+/// criteria.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeRank {
     availability: NodeAvailability,
-    /// Whether the connection is ready, but a request would probably wait: behind an old request, or because another lane to the broker
-    /// is silent.
+    /// Whether the connection is ready, but a request would probably wait: behind an old request,
+    /// or because another lane to the broker is silent.
     is_stalled: bool,
-    /// For a node that can be connected and has failed before: when its last attempt started. `None` for all others, which come first.
+    /// For a node that can be connected and has failed before: when its last attempt started.
+    /// `None` for all others, which come first.
     ///
-    /// This lets the brokers that have failed take turns. Suppose that reconnect.backoff.ms is 0, broker 1 refuses connections, and broker
-    /// 2 has failed once, but is alive and deprioritized. By the next field alone, broker 1 would win every time for a minute.
+    /// This lets the brokers that have failed take turns. Suppose that reconnect.backoff.ms is 0,
+    /// broker 1 refuses connections, and broker 2 has failed once, but is alive and deprioritized.
+    /// By the next field alone, broker 1 would win every time for a minute.
     failed_attempt_at: Option<Instant>,
-    /// The present time for all nodes that are not deprioritized. Among the others, the one that was deprioritized first wins, so they
-    /// take turns.
+    /// The present time for all nodes that are not deprioritized. Among the others, the one that
+    /// was deprioritized first wins, so they take turns.
     deprioritized_until: Instant,
     in_flight: usize,
 }
 
 impl NetworkClient {
-    /// Selects the node for a request that any broker can answer (behaviour connections_21). In this order:
+    /// Selects the node for a request that any broker can answer (behaviour connections_21). In
+    /// this order:
     ///
-    /// 1. the connected and responsive node with the fewest requests in flight, stalled and deprioritized ones last,
+    /// 1. the connected and responsive node with the fewest requests in flight, stalled and
+    ///    deprioritized ones last,
     /// 2. a node that has started to connect only recently,
     /// 3. a node that can be connected, unresponsive ones last,
     /// 4. any other node that is connecting.
     ///
-    /// `None` if every node waits for its backoff, is throttled, has too many requests in flight, or is unresponsive. The search starts at a
-    /// random node, to distribute the clients over the brokers.
+    /// `None` if every node waits for its backoff, is throttled, has too many requests in flight,
+    /// or is unresponsive. The search starts at a random node, to distribute the clients over the
+    /// brokers.
     pub fn least_loaded_node(&mut self, now: Instant) -> Option<LeastLoaded> {
         self.least_loaded_but(now, |_| false)
     }
 
-    /// Like [`least_loaded_node`](Self::least_loaded_node), without the nodes for which `avoid` returns true.
-    pub fn least_loaded_but(&mut self, now: Instant, avoid: impl Fn(NodeId) -> bool) -> Option<LeastLoaded> {
+    /// Like [`least_loaded_node`](Self::least_loaded_node), without the nodes for which `avoid`
+    /// returns true.
+    pub fn least_loaded_but(
+        &mut self,
+        now: Instant,
+        avoid: impl Fn(NodeId) -> bool,
+    ) -> Option<LeastLoaded> {
         let count = self.nodes.mains().count();
         let offset = if count > 1 { self.rng.random_range(0..count) } else { 0 };
         let next_attempt_at = self.next_attempt_at();
-        // `min_by_key` returns the first of several equal nodes, so the random start decides between them.
+        // `min_by_key` returns the first of several equal nodes, so the random start decides
+        // between them.
         let from_offset = self.nodes.mains().skip(offset).chain(self.nodes.mains().take(offset));
         let (node, rank) = from_offset
             .filter(|(node, _)| !avoid(*node))
@@ -127,8 +146,8 @@ impl NetworkClient {
             .min_by_key(|(_, rank)| *rank)?;
         let check_again_at = match rank.availability {
             NodeAvailability::Connecting => next_attempt_at,
-            // Another attempt is due, but no node can be connected now, or it would have won. Leave out the avoided nodes, because the
-            // caller would not accept them later either.
+            // Another attempt is due, but no node can be connected now, or it would have won. Leave
+            // out the avoided nodes, because the caller would not accept them later either.
             NodeAvailability::ConnectingSlowly => self.next_candidate_but(now, avoid),
             _ => now,
         };
@@ -158,7 +177,8 @@ impl NetworkClient {
                 rank.is_stalled = has_old_request || self.is_unresponsive(node);
             }
             NodeReadiness::CanConnect => {
-                let has_failed = state.responsiveness.is_unresponsive() || state.setup.failed_attempts > 0;
+                let has_failed =
+                    state.responsiveness.is_unresponsive() || state.setup.failed_attempts > 0;
                 if has_failed {
                     rank.failed_attempt_at = Some(state.setup.started_at);
                 }
@@ -178,7 +198,9 @@ impl NetworkClient {
         let can_send = state.is_ready(now) && state.in_flight() < self.settings.in_flight_limit;
         match state.state {
             ConnectionState::Ready if !can_send || is_unresponsive => None,
-            ConnectionState::Ready if state.broker.is_retiring => Some(NodeAvailability::ReadyButRetiring),
+            ConnectionState::Ready if state.broker.is_retiring => {
+                Some(NodeAvailability::ReadyButRetiring)
+            }
             ConnectionState::Ready => Some(NodeAvailability::Ready),
             ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
                 Some(if now < next_attempt_at {
@@ -195,16 +217,20 @@ impl NetworkClient {
         }
     }
 
-    /// Lets requests for any broker prefer other nodes, because this node's response has not helped (behaviour metadata_63). Deprioritized
-    /// nodes take turns.
+    /// Lets requests for any broker prefer other nodes, because this node's response has not helped
+    /// (behaviour metadata_63). Deprioritized nodes take turns.
     ///
-    /// Connects to another node if necessary. No request waits for that connection, because that node may be dead.
+    /// Connects to another node if necessary. No request waits for that connection, because that
+    /// node may be dead.
     pub(crate) fn deprioritize(&mut self, node: NodeId, now: Instant) {
         let Some(state) = self.nodes.get_mut(node.into()) else { return };
         state.deprioritized_until = now + DEPRIORITIZED_INTERVAL;
-        let connected = self.nodes.mains().filter(|(_, state)| state.state == ConnectionState::Ready);
-        let deprioritized: Vec<NodeId> =
-            connected.filter(|(_, state)| now < state.deprioritized_until).map(|(node, _)| node).collect();
+        let connected =
+            self.nodes.mains().filter(|(_, state)| state.state == ConnectionState::Ready);
+        let deprioritized: Vec<NodeId> = connected
+            .filter(|(_, state)| now < state.deprioritized_until)
+            .map(|(node, _)| node)
+            .collect();
         if deprioritized.len() <= DEPRIORITIZED_MAX
             && let Some(other) = self.least_loaded_but(now, |node| deprioritized.contains(&node))
         {
@@ -212,19 +238,26 @@ impl NetworkClient {
         }
     }
 
-    /// Notes that a broker has answered that it is not the leader or the coordinator. If that goes on, the client connects again
-    /// (behaviour metadata_69).
+    /// Notes that a broker has answered that it is not the leader or the coordinator. If that goes
+    /// on, the client connects again (behaviour metadata_69).
     pub(crate) fn note_wrong_broker(&mut self, node: NodeId, now: Instant) {
         let Some(main) = self.nodes.get_mut(node.into()) else { return };
         let may_be_misrouted = main.misrouting.note(now);
         if !may_be_misrouted {
             return;
         }
-        // Keep the connection of a share session, because closing it would release the session's records.
-        let lanes: Vec<_> =
-            self.nodes.lanes(node).map(|(node, _)| node).filter(|node| node.lane != Lane::Share).collect();
+        // Keep the connection of a share session, because closing it would release the session's
+        // records.
+        let lanes: Vec<_> = self
+            .nodes
+            .lanes(node)
+            .map(|(node, _)| node)
+            .filter(|node| node.lane != Lane::Share)
+            .collect();
         for lane in lanes {
-            if let Some(NodeConnection { channel: Some(channel), broker, .. }) = self.nodes.get_mut(lane) {
+            if let Some(NodeConnection { channel: Some(channel), broker, .. }) =
+                self.nodes.get_mut(lane)
+            {
                 channel.mark_as_misrouted(broker.identity.is_some());
             }
         }
@@ -232,21 +265,25 @@ impl NetworkClient {
 
     /// Whether a node is connected, even if it accepts no requests at the moment.
     ///
-    /// A connection of another lane counts only while it is in use. While it is idle, nothing would reveal that its host has died.
+    /// A connection of another lane counts only while it is in use. While it is idle, nothing would
+    /// reveal that its host has died.
     pub fn any_connected(&self, now: Instant) -> bool {
-        let mut connected = self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
+        let mut connected =
+            self.nodes.iter().filter(|(_, state)| state.state == ConnectionState::Ready);
         connected.any(|(node, state)| {
-            let is_in_use = state.in_flight() > 0 || now < state.last_used() + self.settings.request_timeout;
+            let is_in_use =
+                state.in_flight() > 0 || now < state.last_used() + self.settings.request_timeout;
             node.lane == Lane::Main || is_in_use
         })
     }
 
-    /// Whether the last attempt has failed for each node, and no newer attempt is likely to succeed. Attempts to silent hosts overlap, so
-    /// such nodes may never wait for their backoffs at the same time.
+    /// Whether the last attempt has failed for each node, and no newer attempt is likely to
+    /// succeed. Attempts to silent hosts overlap, so such nodes may never wait for their backoffs
+    /// at the same time.
     pub(crate) fn have_all_failed(&self, now: Instant) -> bool {
-        self.nodes
-            .mains()
-            .all(|(_, state)| state.outage.recent_failure.is_some() && !may_succeed_soon(state, now))
+        self.nodes.mains().all(|(_, state)| {
+            state.outage.recent_failure.is_some() && !may_succeed_soon(state, now)
+        })
     }
 
     /// The earliest time at which a node can be tried again, if none is available now.
@@ -255,17 +292,22 @@ impl NetworkClient {
     }
 
     fn next_candidate_but(&self, now: Instant, avoid: impl Fn(NodeId) -> bool) -> Instant {
-        let waits = self.nodes.mains().filter(|(node, state)| !state.broker.is_retiring && !avoid(*node));
+        let waits =
+            self.nodes.mains().filter(|(node, state)| !state.broker.is_retiring && !avoid(*node));
         waits.map(|(node, _)| self.poll_delay(node, now)).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
-    /// When to start another connection attempt in parallel to the current ones. If all hosts are silent, the second attempt starts 5 ms
-    /// after the first, the third 10 ms after the second, the fourth 20 ms after the third, and so on up to [`CONNECT_STAGGER_MAX`].
+    /// When to start another connection attempt in parallel to the current ones. If all hosts are
+    /// silent, the second attempt starts 5 ms after the first, the third 10 ms after the second,
+    /// the fourth 20 ms after the third, and so on up to [`CONNECT_STAGGER_MAX`].
     fn next_attempt_at(&self) -> Instant {
         let mut attempts = 0_u32;
         let mut last_started_at = Instant::ORIGIN;
         for (_, state) in self.nodes.mains() {
-            if matches!(state.state, ConnectionState::Connecting | ConnectionState::CheckingApiVersions) {
+            if matches!(
+                state.state,
+                ConnectionState::Connecting | ConnectionState::CheckingApiVersions
+            ) {
                 attempts += 1;
                 last_started_at = last_started_at.max(state.setup.started_at);
             }
@@ -275,7 +317,8 @@ impl NetworkClient {
     }
 }
 
-/// Whether a node whose last attempt has failed has a newer attempt that is worth waiting for before a rebootstrap.
+/// Whether a node whose last attempt has failed has a newer attempt that is worth waiting for
+/// before a rebootstrap.
 fn may_succeed_soon(state: &NodeConnection, now: Instant) -> bool {
     if state.setup.failed_attempts >= PROMISING_ATTEMPTS_MAX {
         return false;
@@ -288,7 +331,8 @@ fn may_succeed_soon(state: &NodeConnection, now: Instant) -> bool {
     }
 }
 
-/// One request to several brokers: if a broker does not respond in time, the next one gets the request too. The first response wins.
+/// One request to several brokers: if a broker does not respond in time, the next one gets the
+/// request too. The first response wins.
 ///
 /// It lists the brokers that have not responded yet, in the order in which they got the request.
 #[derive(Debug, Default)]
@@ -316,7 +360,9 @@ impl Attempts {
 
     /// Removes the attempt with this token. Returns false if there is none.
     pub(crate) fn remove(&mut self, token: RequestToken) -> bool {
-        let Some(place) = self.0.iter().position(|attempt| attempt.token == token) else { return false };
+        let Some(place) = self.0.iter().position(|attempt| attempt.token == token) else {
+            return false;
+        };
         self.0.remove(place);
         true
     }
@@ -331,13 +377,14 @@ impl Attempts {
         self.0.last().map(|attempt| attempt.node)
     }
 
-    /// When to send the request to another broker, because the last one has not responded for `hedge_after`.
+    /// When to send the request to another broker, because the last one has not responded for
+    /// `hedge_after`.
     pub(crate) fn hedge_at(&self, hedge_after: Duration) -> Instant {
         self.0.last().map_or(Instant::FAR_FUTURE, |last| last.sent_at + hedge_after)
     }
 
-    /// The next broker to ask: the least loaded one that does not have the request yet and for which `avoid` returns false. If it is not
-    /// connected, this starts the connection.
+    /// The next broker to ask: the least loaded one that does not have the request yet and for
+    /// which `avoid` returns false. If it is not connected, this starts the connection.
     ///
     /// # Errors
     /// If no broker is ready: the time to try again, if no event comes before.

@@ -20,7 +20,8 @@ pub(super) struct NetworkSettings {
     pub(super) max_response_size: usize,
     /// Whether to check that each connection leads to the broker in the metadata (KIP-1242).
     pub(super) checks_identity: bool,
-    /// The shortest silence after which a broker counts as unresponsive. `None` if the detection of unresponsive brokers is turned off.
+    /// The shortest silence after which a broker counts as unresponsive. `None` if the detection of
+    /// unresponsive brokers is turned off.
     pub(super) min_silence: Option<Duration>,
     pub(super) backoffs: Backoffs,
     /// milena.address.family: "any", "v4" or "v6".
@@ -30,7 +31,8 @@ pub(super) struct NetworkSettings {
 impl NetworkSettings {
     pub(super) fn new(config: &ClientConfig) -> Self {
         let protocol = config.security_protocol;
-        let mechanism = if protocol.has_sasl() { Some(config.sasl_mechanism.as_str().into()) } else { None };
+        let mechanism =
+            if protocol.has_sasl() { Some(config.sasl_mechanism.as_str().into()) } else { None };
         let min_silence = config.unresponsive_timeout_min;
         Self {
             client_id: config.client_id.clone(),
@@ -50,7 +52,8 @@ impl NetworkSettings {
         self.security.mechanism.is_some()
     }
 
-    /// The timeout of each step of a handshake: the shorter one of socket.connection.setup.timeout.ms and request.timeout.ms.
+    /// The timeout of each step of a handshake: the shorter one of
+    /// socket.connection.setup.timeout.ms and request.timeout.ms.
     pub(super) fn handshake_timeout(&self) -> Duration {
         self.backoffs.setup_base().min(self.request_timeout)
     }
@@ -58,14 +61,22 @@ impl NetworkSettings {
     /// Returns those addresses of a DNS lookup that milena.address.family allows.
     ///
     /// # Errors
-    /// The reason why the lookup counts as failed, if the setting names a family and the host has no address in it.
-    pub(super) fn keep_family(&self, mut addresses: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, String> {
+    /// The reason why the lookup counts as failed, if the setting names a family and the host has
+    /// no address in it.
+    pub(super) fn keep_family(
+        &self,
+        mut addresses: Vec<SocketAddr>,
+    ) -> Result<Vec<SocketAddr>, String> {
         let family = self.address_family;
         match family {
             "v4" => addresses.retain(SocketAddr::is_ipv4),
             "v6" => addresses.retain(SocketAddr::is_ipv6),
             _ => return Ok(addresses),
         }
-        if addresses.is_empty() { Err(format!("the host has no IP{family} address")) } else { Ok(addresses) }
+        if addresses.is_empty() {
+            Err(format!("the host has no IP{family} address"))
+        } else {
+            Ok(addresses)
+        }
     }
 }

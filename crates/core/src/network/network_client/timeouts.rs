@@ -1,10 +1,12 @@
 //! The timers of the connections, and the mark of a broker that has been silent for too long.
 //!
-//! There is no queue of timers. Each [`ConnectionTimer`] is computed from the present state of its connection, and
-//! [`NetworkClient::next_timeout`] and [`NetworkClient::poll`] use the same computation. So the driver wakes up exactly when there is
-//! something to do. In return, handling a timer must change the state that made it due, or the driver would never sleep.
+//! There is no queue of timers. Each [`ConnectionTimer`] is computed from the present state of its
+//! connection, and [`NetworkClient::next_timeout`] and [`NetworkClient::poll`] use the same
+//! computation. So the driver wakes up exactly when there is something to do. In return, handling a
+//! timer must change the state that made it due, or the driver would never sleep.
 //!
-//! `responsiveness.rs` decides how long a silence may last, and explains why the mark may trigger only harmless precautions.
+//! `responsiveness.rs` decides how long a silence may last, and explains why the mark may trigger
+//! only harmless precautions.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -29,7 +31,8 @@ enum ConnectionTimer {
     Silence,
     /// An attempt to connect or a request hangs, which may cause a warning.
     OutageWarning,
-    /// An open connection is unresponsive, so the client checks whether its host has a new address (behaviour connections_60).
+    /// An open connection is unresponsive, so the client checks whether its host has a new address
+    /// (behaviour connections_60).
     NameLookup,
     /// The DNS lookup, the socket or a step of the handshake has timed out.
     SetupTimeout,
@@ -37,33 +40,45 @@ enum ConnectionTimer {
     NextSocket,
     /// A request in flight has timed out.
     RequestTimeout,
-    /// The connection may lead to the wrong broker, and its last request has ended (behaviour metadata_69).
+    /// The connection may lead to the wrong broker, and its last request has ended (behaviour
+    /// metadata_69).
     Replacement,
     /// The SASL session is about to expire, and the last request has ended.
     SessionRenewal,
 }
 
 impl ConnectionTimer {
-    /// The timers that leave the sockets as they are. A poll handles all that are due, in this order, because each can affect the next:
-    /// a connection that has just become unresponsive can have its name looked up in the same poll.
+    /// The timers that leave the sockets as they are. A poll handles all that are due, in this
+    /// order, because each can affect the next: a connection that has just become unresponsive can
+    /// have its name looked up in the same poll.
     const PRECAUTIONS: [Self; 3] = [Self::Silence, Self::OutageWarning, Self::NameLookup];
 
-    /// The timers that open, close or write to a socket. A poll handles only the first one that is due, because that one changes the
-    /// state from which the others were computed.
-    const TRANSITIONS: [Self; 5] =
-        [Self::SetupTimeout, Self::NextSocket, Self::RequestTimeout, Self::Replacement, Self::SessionRenewal];
+    /// The timers that open, close or write to a socket. A poll handles only the first one that is
+    /// due, because that one changes the state from which the others were computed.
+    const TRANSITIONS: [Self; 5] = [
+        Self::SetupTimeout,
+        Self::NextSocket,
+        Self::RequestTimeout,
+        Self::Replacement,
+        Self::SessionRenewal,
+    ];
 
     /// When the timer is due. [`Instant::FAR_FUTURE`] if it does not run in this state.
     fn due_at(self, state: &NodeConnection, settings: &NetworkSettings) -> Instant {
         match self {
             Self::Silence => match settings.min_silence {
-                Some(min_silence) => state.unresponsive_at(min_silence).unwrap_or(Instant::FAR_FUTURE),
+                Some(min_silence) => {
+                    state.unresponsive_at(min_silence).unwrap_or(Instant::FAR_FUTURE)
+                }
                 None => Instant::FAR_FUTURE,
             },
-            // This timer runs only while the client is connecting, because during the backoff it may no longer need the node. An attempt
-            // that fails immediately logs its warning when it ends.
+            // This timer runs only while the client is connecting, because during the backoff it
+            // may no longer need the node. An attempt that fails immediately logs its warning when
+            // it ends.
             Self::OutageWarning => match state.state {
-                ConnectionState::Connecting | ConnectionState::CheckingApiVersions => state.outage.report_at,
+                ConnectionState::Connecting | ConnectionState::CheckingApiVersions => {
+                    state.outage.report_at
+                }
                 ConnectionState::Ready => match state.silent_since() {
                     Some(since) => state.outage.report_at.max(since + SILENCE_REPORT_DELAY),
                     None => Instant::FAR_FUTURE,
@@ -139,9 +154,17 @@ impl NetworkClient {
                 state.outage.report_at = now + REPORT_INTERVAL;
                 match state.silent_since() {
                     Some(since) => {
-                        let cause =
-                            format_args!("the connection to {} is open, but silent", state.broker.address);
-                        self.warnings.note_failing(Activity::AwaitResponse, node.id, cause, since, now);
+                        let cause = format_args!(
+                            "the connection to {} is open, but silent",
+                            state.broker.address
+                        );
+                        self.warnings.note_failing(
+                            Activity::AwaitResponse,
+                            node.id,
+                            cause,
+                            since,
+                            now,
+                        );
                     }
                     None => self.report_outage(node, now),
                 }
@@ -160,7 +183,8 @@ impl NetworkClient {
                 tracing::info!(
                     node = node.id,
                     address = %state.broker.address,
-                    "the broker keeps denying that it is the leader or coordinator, contrary to the metadata: reconnecting"
+                    "the broker keeps denying that it is the leader or coordinator, contrary to \
+                     the metadata: reconnecting"
                 );
                 self.close(node, "it may lead to another broker", now);
             }
@@ -168,8 +192,9 @@ impl NetworkClient {
         }
     }
 
-    /// Closes the connection that has been idle longest, if connections.max.idle.ms has passed. If several have expired, the next timeout
-    /// is due at once, and each poll closes one. Kafka: `Selector.IdleExpiryManager`.
+    /// Closes the connection that has been idle longest, if connections.max.idle.ms has passed. If
+    /// several have expired, the next timeout is due at once, and each poll closes one. Kafka:
+    /// `Selector.IdleExpiryManager`.
     fn close_idle(&mut self, now: Instant) {
         let idle = self.nodes.iter().filter(|(node, state)| is_idle(*node, state));
         let Some((node, state)) = idle.min_by_key(|(_, state)| state.last_used()) else { return };
@@ -183,7 +208,9 @@ impl NetworkClient {
         let has_connected = self.nodes.lanes(node.id).any(|(_, state)| state.outage.has_connected);
         let Some(state) = self.nodes.expected_mut(node) else { return };
         // The loss of a working connection is no outage yet. That begins with the next attempt.
-        let (Some(_), Some(cause)) = (state.outage.began_at(), state.unavailability(now)) else { return };
+        let (Some(_), Some(cause)) = (state.outage.began_at(), state.unavailability(now)) else {
+            return;
+        };
         let (activity, subject): (_, &dyn Display) = match is_bootstrap_address(node.id) {
             true if self.was_bootstrapped => (Activity::Rebootstrap, &state.broker.address),
             true => (Activity::Bootstrap, &state.broker.address),
@@ -195,16 +222,18 @@ impl NetworkClient {
     }
 }
 
-/// Unresponsive brokers. Each connection has its own mark, but the rest of the client asks about brokers: a broker is unresponsive while
-/// any of its lanes is marked, except for the lane to a transaction coordinator.
+/// Unresponsive brokers. Each connection has its own mark, but the rest of the client asks about
+/// brokers: a broker is unresponsive while any of its lanes is marked, except for the lane to a
+/// transaction coordinator.
 impl NetworkClient {
-    /// Whether the node has not responded for longer than usual. The client then avoids the node, and only checks whether it responds
-    /// again.
+    /// Whether the node has not responded for longer than usual. The client then avoids the node,
+    /// and only checks whether it responds again.
     pub fn is_unresponsive(&self, node: NodeId) -> bool {
         self.is_unresponsive_for((node, Lane::Main).into())
     }
 
-    /// Whether the node is unresponsive for requests on this connection: either the whole broker is, or this connection is marked.
+    /// Whether the node is unresponsive for requests on this connection: either the whole broker
+    /// is, or this connection is marked.
     pub(crate) fn is_unresponsive_for(&self, node: NodeLane) -> bool {
         self.nodes.lanes(node.id).any(|(other, state)| {
             let is_relevant = other == node || counts_for_whole_broker(other.lane);
@@ -214,21 +243,24 @@ impl NetworkClient {
 
     /// Whether any node is unresponsive.
     pub fn has_unresponsive_node(&self) -> bool {
-        self.nodes
-            .iter()
-            .any(|(node, state)| counts_for_whole_broker(node.lane) && state.responsiveness.is_unresponsive())
+        self.nodes.iter().any(|(node, state)| {
+            counts_for_whole_broker(node.lane) && state.responsiveness.is_unresponsive()
+        })
     }
 
-    /// A number that changes when a node becomes unresponsive or is no longer unresponsive. The `Sender` compares it with an earlier
-    /// value, so that it need not look at all partitions in each turn. It may also change without such a reason.
+    /// A number that changes when a node becomes unresponsive or is no longer unresponsive. The
+    /// `Sender` compares it with an earlier value, so that it need not look at all partitions in
+    /// each turn. It may also change without such a reason.
     pub(crate) fn responsiveness_changes(&self) -> u64 {
         self.responsiveness_changes
     }
 
-    /// Connects again wherever a connection that has ended keeps its broker unresponsive (behaviour unhealthy_72).
+    /// Connects again wherever a connection that has ended keeps its broker unresponsive (behaviour
+    /// unhealthy_72).
     ///
-    /// Only a response on that connection removes its mark. But the client avoids an unresponsive broker, and may have nothing left to send
-    /// there, for example because its partitions are paused or revoked. Without this, the broker would count as unresponsive for good.
+    /// Only a response on that connection removes its mark. But the client avoids an unresponsive
+    /// broker, and may have nothing left to send there, for example because its partitions are
+    /// paused or revoked. Without this, the broker would count as unresponsive for good.
     pub(crate) fn probe_unresponsive_nodes(&mut self, now: Instant) {
         let marked = self.nodes.iter().filter(|(node, state)| {
             counts_for_whole_broker(node.lane)
@@ -240,7 +272,8 @@ impl NetworkClient {
         }
     }
 
-    /// Marks a connection that has been waiting for `silent`. Reports that, unless the broker is unresponsive already.
+    /// Marks a connection that has been waiting for `silent`. Reports that, unless the broker is
+    /// unresponsive already.
     pub(super) fn mark_unresponsive(&mut self, node: NodeLane, silent: Duration, now: Instant) {
         let was_unresponsive = self.is_unresponsive(node.id);
         let Some(state) = self.nodes.expected_mut(node) else { return };
@@ -253,14 +286,16 @@ impl NetworkClient {
         }
     }
 
-    /// Removes the mark of a connection after a sign of life. The broker stays unresponsive while another of its lanes is marked.
+    /// Removes the mark of a connection after a sign of life. The broker stays unresponsive while
+    /// another of its lanes is marked.
     pub(super) fn mark_responsive(&mut self, node: NodeLane, now: Instant) {
         let Some(state) = self.nodes.get_mut(node) else { return };
         if !state.responsiveness.is_unresponsive() {
             return;
         }
         state.responsiveness.unresponsive_since = None;
-        // The broker was only slow. For a while, its next silence is not taken as a sign that it has moved.
+        // The broker was only slow. For a while, its next silence is not taken as a sign that it
+        // has moved.
         state.addresses.may_follow_name_at = now + self.settings.request_timeout;
         if !self.is_unresponsive(node.id) {
             self.responsiveness_changes += 1;
@@ -271,14 +306,15 @@ impl NetworkClient {
     }
 }
 
-/// Whether silence on this lane makes the broker unresponsive for all requests. A silent transaction coordinator may only be waiting for
-/// its replicas, so it must not hold up the batches for the same broker.
+/// Whether silence on this lane makes the broker unresponsive for all requests. A silent
+/// transaction coordinator may only be waiting for its replicas, so it must not hold up the batches
+/// for the same broker.
 fn counts_for_whole_broker(lane: Lane) -> bool {
     lane != Lane::Transaction
 }
 
-/// Whether connections.max.idle.ms applies to the connection now. It never applies to a share session, whose end would release the records
-/// that the application is still processing.
+/// Whether connections.max.idle.ms applies to the connection now. It never applies to a share
+/// session, whose end would release the records that the application is still processing.
 fn is_idle(node: NodeLane, state: &NodeConnection) -> bool {
     node.lane != Lane::Share && state.state == ConnectionState::Ready && state.in_flight() == 0
 }

@@ -32,7 +32,8 @@ impl Client {
         let mut rng = SmallRng::seed_from_u64(seed);
         let [first, second, third] = [(); 3].map(|()| any_size(&mut rng));
         let bounds = if rng.random() {
-            let (initial_request, max_request) = if rng.random() { (MIB, 8 * MIB) } else { (second, second) };
+            let (initial_request, max_request) =
+                if rng.random() { (MIB, 8 * MIB) } else { (second, second) };
             Bounds::Produce(ProduceBounds {
                 batch_size: first,
                 can_grow: rng.random(),
@@ -52,7 +53,8 @@ impl Client {
         Self { controller, bounds, rng }
     }
 
-    /// The size of the next request or response, and the limit for one partition. Checks the upper limits.
+    /// The size of the next request or response, and the limit for one partition. Checks the upper
+    /// limits.
     fn sizes(&self) -> (usize, usize) {
         match self.bounds {
             Bounds::Produce(bounds) => {
@@ -96,7 +98,8 @@ impl Client {
         self.sizes()
     }
 
-    /// Plays random events, and checks that each failure shrinks the sizes below the one that was in flight.
+    /// Plays random events, and checks that each failure shrinks the sizes below the one that was
+    /// in flight.
     fn play_history(&mut self) {
         let failure_rate = [0.01, 0.1, 0.5][self.rng.random_range(0..3)];
         for _ in 0..self.rng.random_range(0..300) {
@@ -106,10 +109,15 @@ impl Client {
                 let failure = if self.rng.random() { Failure::TimedOut } else { Failure::Closed };
                 self.controller.on_failure(failure, bytes);
                 for size in <[usize; 2]>::from(self.sizes()) {
-                    assert!(size < bytes || size <= self.floor(), "{size} after {bytes}: {:?}", self.bounds);
+                    assert!(
+                        size < bytes || size <= self.floor(),
+                        "{size} after {bytes}: {:?}",
+                        self.bounds
+                    );
                 }
             } else {
-                let took = Duration::from_millis([0, 1, 300, 900, 5_000][self.rng.random_range(0..5)]);
+                let took =
+                    Duration::from_millis([0, 1, 300, 900, 5_000][self.rng.random_range(0..5)]);
                 self.answer(bytes, took);
                 if self.rng.random_bool(0.05) {
                     self.controller.on_throttle(took);
@@ -141,7 +149,8 @@ fn accumulator_61_burst_of_failures_shrinks_the_sizes_only_briefly() {
     }
 }
 
-/// After any history, a proxy starts to close the connection, or to drop the bytes, above some size.
+/// After any history, a proxy starts to close the connection, or to drop the bytes, above some
+/// size.
 #[test]
 fn consumer_79_any_size_limit_is_found_and_rarely_probed() {
     for seed in 0..SEEDS {
@@ -177,8 +186,12 @@ fn window_follows_the_speed_of_the_link() {
 
 #[test]
 fn only_the_loss_of_a_grown_request_is_exempt_from_retries() {
-    let growing =
-        ProduceBounds { batch_size: 20_000, can_grow: true, initial_request: MIB, max_request: MIB };
+    let growing = ProduceBounds {
+        batch_size: 20_000,
+        can_grow: true,
+        initial_request: MIB,
+        max_request: MIB,
+    };
     let mut controller = SizeController::new(TIMEOUT);
     controller.on_failure(Failure::Closed, 20_000);
     assert!(!controller.may_have_outgrown_peer(growing));

@@ -1,13 +1,18 @@
-//! Explores all short histories of one partition, and checks the producer's promises in each of them.
+//! Explores all short histories of one partition, and checks the producer's promises in each of
+//! them.
 //!
-//! The producer is the real code: [`decide`](super::decide), the `PartitionState` that carries out its actions, and the `PartitionSequence`.
-//! Only the broker and the network are models. The producer sends three batches, of which the second one has two records.
+//! The producer is the real code: [`decide`](super::decide), the `PartitionState` that carries out
+//! its actions, and the `PartitionSequence`. Only the broker and the network are models. The
+//! producer sends three batches, of which the second one has two records.
 //!
-//! A history has any number of ordinary steps, in any order, and a limited number of faults. In every state, the search checks that:
+//! A history has any number of ordinary steps, in any order, and a limited number of faults. In
+//! every state, the search checks that:
 //!
 //! 1. a record that has succeeded is in the log,
-//! 2. a record that has failed with `maybe_written() == false` is not in the log, and never gets there,
-//! 3. with idempotence, records are written once and in order, unless the broker has forgotten the producer,
+//! 2. a record that has failed with `maybe_written() == false` is not in the log, and never gets
+//!    there,
+//! 3. with idempotence, records are written once and in order, unless the broker has forgotten the
+//!    producer,
 //! 4. without further faults, every record gets a result, and
 //! 5. a record fails only for one of the reasons in [`World::may_fail`].
 //!
@@ -36,24 +41,28 @@ use crate::producer::policy::{Guarantee, Policy};
 use crate::producer::produce_attempt::{AttemptContext, AttemptResult};
 use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::{
-    BufferPool, BuiltInPartitioner, Delivery, ProduceError, ProducerIdentity, ProducerState, QueueId,
+    BufferPool, BuiltInPartitioner, Delivery, ProduceError, ProducerIdentity, ProducerState,
+    QueueId,
 };
 use crate::time::Instant;
 
 /// A set of records. Bit `n` stands for the record with the number `n`.
 type Records = u8;
 
-/// The records of each batch. The first batch is delivered before the faults begin, or left out, so that the broker has no state.
+/// The records of each batch. The first batch is delivered before the faults begin, or left out, so
+/// that the broker has no state.
 const BATCHES: [Records; 4] = [0b1, 0b10, 0b1100, 0b1_0000];
 /// The record that the broker may begin to refuse: the first one of the pair.
 const INVALID_RECORD: Records = 0b100;
 
 /// Time stands still. The model ignores backoffs, and expiry is a fault.
 const NOW: Instant = Instant::ORIGIN;
-/// The faults in one history. Late requests come on top, because they are ordinary steps. With four faults, the largest search has about
-/// 350,000 worlds, and all of them take five seconds. Try six after a change of the rules, which takes more than a minute.
+/// The faults in one history. Late requests come on top, because they are ordinary steps. With four
+/// faults, the largest search has about 350,000 worlds, and all of them take five seconds. Try six
+/// after a change of the rules, which takes more than a minute.
 const FAULTS_MAX: usize = 4;
-/// No history needs nearly as many ordinary steps in a row, unless the producer starts new epochs forever.
+/// No history needs nearly as many ordinary steps in a row, unless the producer starts new epochs
+/// forever.
 const STEPS_MAX: usize = 100;
 
 #[derive(Clone, Copy, Debug)]
@@ -69,9 +78,11 @@ enum Step {
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
-    /// The connection closes. Each of its requests may reach the broker at once, which is a lost response, or later, or never.
+    /// The connection closes. Each of its requests may reach the broker at once, which is a lost
+    /// response, or later, or never.
     Disconnect,
-    /// Like `Disconnect`, but the producer takes its batches back, and sends them to another broker with the same log.
+    /// Like `Disconnect`, but the producer takes its batches back, and sends them to another broker
+    /// with the same log.
     NewLeader,
     /// The broker answers the oldest request with this error, and does not write it.
     Refuse(ErrorCode),
@@ -117,7 +128,8 @@ struct Broker {
     log: Records,
     /// The producer's epoch and its next sequence number.
     expected: Option<(i16, i32)>,
-    /// The ranges of sequence numbers that were written in this epoch, one bit each. No epoch has more than five batches.
+    /// The ranges of sequence numbers that were written in this epoch, one bit each. No epoch has
+    /// more than five batches.
     ranges: u32,
     has_forgotten: bool,
     has_size_limit: bool,
@@ -206,7 +218,8 @@ impl Setup {
             for _ in numbers(records) {
                 builder.append(0, None, Some(b"value"), &[]);
             }
-            let (completer, memory) = (incomplete.open("t".into(), 0), pool.force(builder.len(), QueueId(0)));
+            let (completer, memory) =
+                (incomplete.open("t".into(), 0), pool.force(builder.len(), QueueId(0)));
             let order = records.trailing_zeros().into();
             let mut batch = ProducerBatch::unsealed(
                 completer,
@@ -231,7 +244,13 @@ impl Producer {
         let mut partition = PartitionState::new(Arc::new(queue));
         (partition.leader, partition.leader_epoch) = (Some(1), Some(1));
         let identity = ProducerIdentity { id: 1, epoch: 0 };
-        Self { partition, identity, next_batch, requests: VecDeque::new(), results: Results::default() }
+        Self {
+            partition,
+            identity,
+            next_batch,
+            requests: VecDeque::new(),
+            results: Results::default(),
+        }
     }
 
     fn copy(&self) -> Self {
@@ -245,11 +264,13 @@ impl Producer {
         Self { partition, requests: self.requests.clone(), ..*self }
     }
 
-    /// Describes everything that can affect a later decision. Attempts are left out, because `retries` is unlimited.
+    /// Describes everything that can affect a later decision. Attempts are left out, because
+    /// `retries` is unlimited.
     fn describe(&self) -> String {
         let Self { partition, identity, next_batch, requests, results } = self;
         let PartitionState { leader, sequence, .. } = partition;
-        let mut text = format!("{identity:?} {next_batch} {requests:?} {results:?} {leader:?} {sequence:?}");
+        let mut text =
+            format!("{identity:?} {next_batch} {requests:?} {results:?} {leader:?} {sequence:?}");
         for batch in self.batches() {
             let ProducerBatch { order, records, sequence, .. } = batch;
             write!(text, "\n{order} {records} {sequence:?} {:?}", batch.state()).expect("a string");
@@ -261,7 +282,8 @@ impl Producer {
         self.partition.in_flight.iter().map(|sent| &sent.batch).chain(&self.partition.waiting)
     }
 
-    /// The records of a batch without a result. Its `order` is the number of its first record, unless that was removed as invalid.
+    /// The records of a batch without a result. Its `order` is the number of its first record,
+    /// unless that was removed as invalid.
     fn records_of(&self, batch: &ProducerBatch) -> Records {
         let first = batch.order + u64::from(self.results.failed & (1 << batch.order) != 0);
         ((1 << batch.records) - 1) << first
@@ -276,7 +298,8 @@ impl Producer {
         let mut deliveries = Vec::new();
         for batch in next.batches().filter(|batch| !batch.is_complete()) {
             for (number, index) in numbers(next.records_of(batch)).zip(0..) {
-                deliveries.push((1 << number, Delivery::new(Arc::clone(batch.completion()), index, 0)));
+                deliveries
+                    .push((1 << number, Delivery::new(Arc::clone(batch.completion()), index, 0)));
             }
         }
         let mut state = ProducerState::new(&setup.config);
@@ -293,14 +316,18 @@ impl Producer {
         };
         match input {
             Input::Response { code, names_record, is_leader_confirmed } => {
-                next.end_oldest_attempt(&response(code, names_record, is_leader_confirmed), &mut context);
+                next.end_oldest_attempt(
+                    &response(code, names_record, is_leader_confirmed),
+                    &mut context,
+                );
             }
             Input::Expire => next.expire_oldest(&mut context)?,
             _ => {
                 if input == Input::NewLeader {
                     (next.partition.leader, next.partition.leader_epoch) = (Some(2), Some(2));
                 }
-                let result = AttemptResult::NoResponse { cause: "lost".into(), is_request_oversized: false };
+                let result =
+                    AttemptResult::NoResponse { cause: "lost".into(), is_request_oversized: false };
                 while !next.requests.is_empty() {
                     next.end_oldest_attempt(&result, &mut context);
                 }
@@ -313,7 +340,8 @@ impl Producer {
                 Some(Ok(_)) => next.results.succeeded |= record,
                 Some(Err(_)) => {
                     next.results.failed |= record;
-                    next.results.certainly_unwritten |= if delivery.maybe_written() { 0 } else { record };
+                    next.results.certainly_unwritten |=
+                        if delivery.maybe_written() { 0 } else { record };
                 }
             }
         }
@@ -362,7 +390,8 @@ impl Producer {
     fn expire_oldest(&mut self, context: &mut AttemptContext<'_>) -> Option<()> {
         let PartitionState { in_flight, waiting, sequence, .. } = &mut self.partition;
         let batches = in_flight.iter().map(|sent| &sent.batch).chain(&*waiting);
-        let oldest = batches.filter(|batch| !batch.is_complete()).min_by_key(|batch| batch.order)?;
+        let oldest =
+            batches.filter(|batch| !batch.is_complete()).min_by_key(|batch| batch.order)?;
         sequence.fail(oldest, Outcome::Failed(ProduceError::Closed));
         waiting.retain(|batch| !batch.is_complete());
         self.partition.resolve(context.policy, context.state);
@@ -375,7 +404,8 @@ fn response(code: ErrorCode, names_record: bool, is_leader_confirmed: bool) -> A
         return AttemptResult::Acknowledged { base_offset: None, log_append_time: None };
     }
     let record_errors = Vec::from_iter(names_record.then(BatchIndexAndErrorMessage::default));
-    let response = PartitionProduceResponse { error_code: code, record_errors, ..Default::default() };
+    let response =
+        PartitionProduceResponse { error_code: code, record_errors, ..Default::default() };
     AttemptResult::Error { response: Box::new(response), is_leader_confirmed }
 }
 
@@ -389,13 +419,15 @@ struct World {
     late: Vec<Request>,
     /// The records with an attempt that has neither succeeded nor been refused before the append.
     unanswered: Records,
-    /// The records that may fail: those that have expired or are invalid, and those whose batch was refused for its size or its content
-    /// after an unanswered attempt. If a denial may be false, so may all unanswered ones.
+    /// The records that may fail: those that have expired or are invalid, and those whose batch was
+    /// refused for its size or its content after an unanswered attempt. If a denial may be false,
+    /// so may all unanswered ones.
     may_fail: Records,
     expired: Records,
-    /// Whether a late request has written a batch that had expired. This can duplicate a later batch, with any Kafka client. Suppose that A
-    /// and B are delayed, and A expires. The leader denies the retry of B, so B gets a new epoch. If both delayed requests arrive before
-    /// that epoch does, B is written twice. To rule this out, the producer would have to fail B instead.
+    /// Whether a late request has written a batch that had expired. This can duplicate a later
+    /// batch, with any Kafka client. Suppose that A and B are delayed, and A expires. The leader
+    /// denies the retry of B, so B gets a new epoch. If both delayed requests arrive before that
+    /// epoch does, B is written twice. To rule this out, the producer would have to fail B instead.
     has_written_expired_batch: bool,
 }
 
@@ -414,7 +446,8 @@ struct Visit {
     is_open: bool,
 }
 
-/// The producer has far fewer states than the world. So the search keeps each of them once, and runs the real code once for each input.
+/// The producer has far fewer states than the world. So the search keeps each of them once, and
+/// runs the real code once for each input.
 struct Search {
     setup: Setup,
     producers: Vec<Producer>,
@@ -426,7 +459,8 @@ struct Search {
     current: Option<(usize, Step)>,
 }
 
-/// Checks all histories with at most [`FAULTS_MAX`] faults. `is_warm` says whether the broker knows the producer at the start.
+/// Checks all histories with at most [`FAULTS_MAX`] faults. `is_warm` says whether the broker knows
+/// the producer at the start.
 fn check_all_histories(config: ProducerConfig, is_warm: bool) {
     let mut search = Search {
         setup: Setup::new(config),
@@ -444,7 +478,8 @@ fn check_all_histories(config: ProducerConfig, is_warm: bool) {
         }
     }
     search.visit(start, 0);
-    // Each round adds one fault to the worlds that the round before has found, so each world is first reached with the fewest faults.
+    // Each round adds one fault to the worlds that the round before has found, so each world is
+    // first reached with the fewest faults.
     let mut done = 0;
     for _ in 0..FAULTS_MAX {
         let found = done..search.visits.len();
@@ -464,9 +499,14 @@ impl Search {
             return self.check(!self.visits[*known].is_open, "the producer goes round in circles");
         }
         self.check(depth < STEPS_MAX, "the producer never finishes");
-        let Results { succeeded, failed, certainly_unwritten } = self.producers[world.producer].results;
-        let may_fail = world.may_fail | if world.may_have_false_denial() { world.unanswered } else { 0 };
-        self.check(succeeded & !world.broker.log == 0, "a record has succeeded, but is not in the log");
+        let Results { succeeded, failed, certainly_unwritten } =
+            self.producers[world.producer].results;
+        let may_fail =
+            world.may_fail | if world.may_have_false_denial() { world.unanswered } else { 0 };
+        self.check(
+            succeeded & !world.broker.log == 0,
+            "a record has succeeded, but is not in the log",
+        );
         self.check(
             certainly_unwritten & world.broker.log == 0,
             "a written record is reported as not written",
@@ -497,7 +537,8 @@ impl Search {
         true
     }
 
-    /// The first failed record aborts a transaction. The `TransactionManager` does that, so the history ends there.
+    /// The first failed record aborts a transaction. The `TransactionManager` does that, so the
+    /// history ends there.
     fn is_aborted(&self, failed: Records) -> bool {
         self.setup.policy.guarantee == Guarantee::Transactional && failed != 0
     }
@@ -507,13 +548,17 @@ impl Search {
         let (mut world, producer) = (before.clone(), &self.producers[before.producer]);
         let (oldest, failed) = (producer.requests.front().copied(), producer.results.failed);
         let policy = self.setup.policy;
-        // A transaction cannot start a new epoch, so it may fail after any sequence error that a retry does not solve.
-        let transaction = if policy.guarantee == Guarantee::Transactional { Records::MAX } else { 0 };
-        let from_leader = |code| Input::Response { code, names_record: false, is_leader_confirmed: true };
+        // A transaction cannot start a new epoch, so it may fail after any sequence error that a
+        // retry does not solve.
+        let transaction =
+            if policy.guarantee == Guarantee::Transactional { Records::MAX } else { 0 };
+        let from_leader =
+            |code| Input::Response { code, names_record: false, is_leader_confirmed: true };
         let input = match step {
             Step::HandleLate(request) => {
                 world.has_written_expired_batch |= request.records & world.expired != 0;
-                return (self.append(&mut world, request) == Ok(true) && world.broker != before.broker)
+                return (self.append(&mut world, request) == Ok(true)
+                    && world.broker != before.broker)
                     .then_some(world);
             }
             _ if self.is_aborted(failed) => return None,
@@ -522,7 +567,9 @@ impl Search {
                 let code = self.append(&mut world, oldest?).err().unwrap_or(ErrorCode::NONE);
                 let records = oldest?.records;
                 let is_invalid = code == ErrorCode::INVALID_RECORD;
-                if (is_invalid || code == ErrorCode::MESSAGE_TOO_LARGE) && records & world.unanswered != 0 {
+                if (is_invalid || code == ErrorCode::MESSAGE_TOO_LARGE)
+                    && records & world.unanswered != 0
+                {
                     world.may_fail |= records;
                 } else if is_invalid {
                     world.may_fail |= INVALID_RECORD;
@@ -534,7 +581,8 @@ impl Search {
                 world.late.extend(&producer.requests);
                 world.late.sort_unstable();
                 world.late.dedup();
-                world.unanswered |= producer.requests.iter().fold(0, |all, request| all | request.records);
+                world.unanswered |=
+                    producer.requests.iter().fold(0, |all, request| all | request.records);
                 match fault {
                     Fault::Disconnect => Input::Disconnect,
                     _ if policy.resends_to_new_leader() => Input::NewLeader,
@@ -543,8 +591,10 @@ impl Search {
             }
             Step::Fault(Fault::Refuse(code)) => {
                 let records = oldest?.records;
-                // A leader also returns NOT_LEADER_OR_FOLLOWER after the append, so the producer cannot know.
-                world.unanswered |= if code == ErrorCode::NOT_LEADER_OR_FOLLOWER { records } else { 0 };
+                // A leader also returns NOT_LEADER_OR_FOLLOWER after the append, so the producer
+                // cannot know.
+                world.unanswered |=
+                    if code == ErrorCode::NOT_LEADER_OR_FOLLOWER { records } else { 0 };
                 from_leader(code)
             }
             Step::Fault(Fault::TimeOutAfterAppend) => {
@@ -588,8 +638,14 @@ impl Search {
         let is_written = world.broker.append(request)?;
         if is_written && !world.broker.has_forgotten && self.setup.policy.is_idempotent() {
             let is_duplicate = log & request.records != 0;
-            self.check(!is_duplicate || world.has_written_expired_batch, "a record is written twice");
-            self.check(is_duplicate || log < request.records, "a record is written after a later one");
+            self.check(
+                !is_duplicate || world.has_written_expired_batch,
+                "a record is written twice",
+            );
+            self.check(
+                is_duplicate || log < request.records,
+                "a record is written after a later one",
+            );
         }
         Ok(is_written)
     }
@@ -611,11 +667,15 @@ impl Search {
             return;
         }
         let mut history = Vec::new();
-        for (index, step) in std::iter::successors(self.current, |(index, _)| self.visits[*index].previous) {
+        for (index, step) in
+            std::iter::successors(self.current, |(index, _)| self.visits[*index].previous)
+        {
             let world = &self.visits[index].world;
             let requests = &self.producers[world.producer].requests;
-            history
-                .push(format!("{step:?}, with the log {:05b} and {requests:?} in flight", world.broker.log));
+            history.push(format!(
+                "{step:?}, with the log {:05b} and {requests:?} in flight",
+                world.broker.log
+            ));
         }
         history.reverse();
         panic!("{violation}, after these steps:\n{}", history.join("\n"));

@@ -1,4 +1,5 @@
-//! The result of [`decide`] for every state and error code, and for each circumstance that changes it.
+//! The result of [`decide`] for every state and error code, and for each circumstance that changes
+//! it.
 
 use milena_protocol::ErrorCode as Code;
 
@@ -28,9 +29,14 @@ const LAST_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES, ..USUAL 
 const NO_RETRY_LEFT: BatchContext = BatchContext { attempts: RETRIES + 1, ..USUAL };
 
 const ACKNOWLEDGED: Row = [(Acknowledged, Complete); 4];
-const SPLIT: Row = [(NotWritten, Split), (PieceInDoubt, Split), (PieceInDoubt, Split), (Denied, Split)];
-const DENIED: Row =
-    [(NotWritten, StartNewEpoch), (Denied, StartNewEpoch), (PieceInDoubt, Fail), (Denied, StartNewEpoch)];
+const SPLIT: Row =
+    [(NotWritten, Split), (PieceInDoubt, Split), (PieceInDoubt, Split), (Denied, Split)];
+const DENIED: Row = [
+    (NotWritten, StartNewEpoch),
+    (Denied, StartNewEpoch),
+    (PieceInDoubt, Fail),
+    (Denied, StartNewEpoch),
+];
 
 /// The state stays as it is.
 fn unchanged(action: Action) -> Row {
@@ -54,7 +60,12 @@ fn policy(guarantee: Guarantee) -> Policy {
 }
 
 fn error(code: Code) -> BrokerError {
-    BrokerError { code, names_some_records: false, has_log_start_offset: true, is_leader_confirmed: true }
+    BrokerError {
+        code,
+        names_some_records: false,
+        has_log_start_offset: true,
+        is_leader_confirmed: true,
+    }
 }
 
 fn refused(error: BrokerError, circumstances: BatchContext) -> BatchEvent {
@@ -80,7 +91,12 @@ fn usual_row(code: Code, guarantee: Guarantee) -> Row {
     match code {
         Code::DUPLICATE_SEQUENCE_NUMBER => {
             let action = if is_idempotent { StartNewEpoch } else { Fail };
-            [(NotWritten, action), (Acknowledged, Complete), (Acknowledged, Complete), (Denied, action)]
+            [
+                (NotWritten, action),
+                (Acknowledged, Complete),
+                (Acknowledged, Complete),
+                (Denied, action),
+            ]
         }
         Code::OUT_OF_ORDER_SEQUENCE_NUMBER | Code::UNKNOWN_PRODUCER_ID if is_idempotent => DENIED,
         Code::PRODUCER_FENCED if is_idempotent => unchanged(FailProducer),
@@ -143,8 +159,13 @@ fn retries_limit_errors_that_are_about_the_batch_itself() {
     check(&GUARANTEES, event(Code::NOT_ENOUGH_REPLICAS, NO_RETRY_LEFT), unchanged(Fail));
     check(&GUARANTEES, event(Code::REQUEST_TIMED_OUT, NO_RETRY_LEFT), in_doubt(Fail));
     check(&GUARANTEES, event(Code::MESSAGE_TOO_LARGE, NO_RETRY_LEFT), SPLIT);
-    check(&[Guarantee::Idempotent], event(Code::OUT_OF_ORDER_SEQUENCE_NUMBER, NO_RETRY_LEFT), DENIED);
-    let concurrent = |attempts| event(Code::CONCURRENT_TRANSACTIONS, BatchContext { attempts, ..USUAL });
+    check(
+        &[Guarantee::Idempotent],
+        event(Code::OUT_OF_ORDER_SEQUENCE_NUMBER, NO_RETRY_LEFT),
+        DENIED,
+    );
+    let concurrent =
+        |attempts| event(Code::CONCURRENT_TRANSACTIONS, BatchContext { attempts, ..USUAL });
     check(&[Guarantee::Transactional], concurrent(CONCURRENT_RETRIES), unchanged(Retry));
     check(&[Guarantee::Transactional], concurrent(CONCURRENT_RETRIES + 1), unchanged(Fail));
     check(&GUARANTEES[..3], concurrent(RETRIES + 1), unchanged(Fail));
@@ -167,17 +188,27 @@ fn idempotence_62_sequence_error_is_a_denial_only_for_the_oldest_batch_at_the_re
         check(&[Guarantee::Idempotent], unconfirmed, by_doubt(StartNewEpoch, ConfirmLeader));
         check(&[Guarantee::Transactional], unconfirmed, unchanged(Fail));
     }
-    let without_log_start = |code| refused(BrokerError { has_log_start_offset: false, ..error(code) }, USUAL);
+    let without_log_start =
+        |code| refused(BrokerError { has_log_start_offset: false, ..error(code) }, USUAL);
     check(&[Guarantee::Idempotent], without_log_start(Code::UNKNOWN_PRODUCER_ID), unchanged(Retry));
-    check(&[Guarantee::Transactional], without_log_start(Code::UNKNOWN_PRODUCER_ID), unchanged(Fail));
+    check(
+        &[Guarantee::Transactional],
+        without_log_start(Code::UNKNOWN_PRODUCER_ID),
+        unchanged(Fail),
+    );
     check(&[Guarantee::Idempotent], without_log_start(Code::OUT_OF_ORDER_SEQUENCE_NUMBER), DENIED);
 }
 
 #[test]
 fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
-    let event = refused(error(Code::INVALID_PRODUCER_EPOCH), BatchContext { has_old_epoch: true, ..USUAL });
+    let event =
+        refused(error(Code::INVALID_PRODUCER_EPOCH), BatchContext { has_old_epoch: true, ..USUAL });
     check(&[Guarantee::Idempotent], event, by_doubt(StartNewEpoch, Fail));
-    check(&[Guarantee::Unordered, Guarantee::Ordered, Guarantee::Transactional], event, unchanged(Fail));
+    check(
+        &[Guarantee::Unordered, Guarantee::Ordered, Guarantee::Transactional],
+        event,
+        unchanged(Fail),
+    );
 }
 
 #[test]
@@ -208,7 +239,11 @@ fn accumulator_69_librdkafka_splits_only_if_the_order_is_kept() {
 fn accumulator_67_named_records_are_removed_only_if_that_is_safe() {
     let named = |code| BrokerError { names_some_records: true, ..error(code) };
     let event = refused(named(Code::INVALID_RECORD), USUAL);
-    check(&[Guarantee::Ordered, Guarantee::Idempotent], event, by_doubt(RemoveInvalidRecords, Fail));
+    check(
+        &[Guarantee::Ordered, Guarantee::Idempotent],
+        event,
+        by_doubt(RemoveInvalidRecords, Fail),
+    );
     check(&[Guarantee::Unordered, Guarantee::Transactional], event, unchanged(Fail));
     check(&GUARANTEES, refused(named(Code::INVALID_RECORD), NO_RETRY_LEFT), unchanged(Fail));
     check(&GUARANTEES, refused(named(Code::UNKNOWN_SERVER_ERROR), USUAL), in_doubt(Fail));

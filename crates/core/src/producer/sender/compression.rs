@@ -1,7 +1,8 @@
 //! Compresses batches on other threads before they are sent.
 //!
-//! A job takes queued batches, and returns them as waiting ones. Jobs can end in any order, so only one batch of a partition is compressed
-//! at a time. Otherwise a small batch could finish before the large one in front of it, and its records would be written first.
+//! A job takes queued batches, and returns them as waiting ones. Jobs can end in any order, so only
+//! one batch of a partition is compressed at a time. Otherwise a small batch could finish before
+//! the large one in front of it, and its records would be written first.
 
 use std::sync::Arc;
 
@@ -21,22 +22,24 @@ use crate::producer::producer_batch::ProducerBatch;
 use crate::producer::size_limits::{BatchLimit, Room};
 use crate::work;
 
-/// The size at which a job gets no further batch. Small batches share a job, because each finished job wakes the driver.
+/// The size at which a job gets no further batch. Small batches share a job, because each finished
+/// job wakes the driver.
 const JOB_BYTES: usize = 128 << 10;
 
-/// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new records stay in their queues.
+/// The maximum number of jobs per node at the same time, enough to use 8 processors. Meanwhile new
+/// records stay in their queues.
 const JOBS_MAX: usize = 8;
 
-/// A safety margin for the estimated compression ratio. The next batch may compress less well than the last one. If it then exceeds its
-/// limit, it is split and compressed again.
+/// A safety margin for the estimated compression ratio. The next batch may compress less well than
+/// the last one. If it then exceeds its limit, it is split and compressed again.
 const RATIO_MARGIN: f64 = 0.85;
 
 /// The compression jobs for the partitions of one node.
 #[derive(Debug, Default)]
 pub(super) struct NodeCompression {
     running_jobs: usize,
-    /// The index of the node's partition that is compressed next. If each round started at the first one, the last partitions would starve
-    /// whenever `JOBS_MAX` ends a round early.
+    /// The index of the node's partition that is compressed next. If each round started at the
+    /// first one, the last partitions would starve whenever `JOBS_MAX` ends a round early.
     next_place: usize,
 }
 
@@ -45,7 +48,8 @@ impl NodeCompression {
         self.running_jobs > 0
     }
 
-    /// Starts to compress one batch of each of the node's partitions `ids`, up to the maximum number of jobs.
+    /// Starts to compress one batch of each of the node's partitions `ids`, up to the maximum
+    /// number of jobs.
     pub(super) fn start_jobs(
         &mut self,
         node: NodeId,
@@ -57,7 +61,8 @@ impl NodeCompression {
         let limit = settings.limits.sent_batch(turn.client.network.sizes(node));
         let mut job = CompressionJob::new(node);
         for _ in 0..ids.len() {
-            // The number changes only when a job starts, so `job` is empty here and no batch is dropped with it.
+            // The number changes only when a job starts, so `job` is empty here and no batch is
+            // dropped with it.
             if self.running_jobs == JOBS_MAX {
                 return;
             }
@@ -89,13 +94,14 @@ impl NodeCompression {
     }
 
     pub(super) fn note_job_ended(&mut self) {
-        // The count can be zero already, if the node has left the metadata and has returned while the job was running.
+        // The count can be zero already, if the node has left the metadata and has returned while
+        // the job was running.
         self.running_jobs = self.running_jobs.saturating_sub(1);
     }
 }
 
-/// Takes the partition's oldest queued batch, if that is the next one to be sent. A batch that cannot be sent yet stays in the queue, where
-/// it can still take more records.
+/// Takes the partition's oldest queued batch, if that is the next one to be sent. A batch that
+/// cannot be sent yet stays in the queue, where it can still take more records.
 fn take_batch_to_compress(
     partition: &PartitionState,
     limit: BatchLimit,
@@ -110,7 +116,8 @@ fn take_batch_to_compress(
     partition.queue.take_within(Room::UNLIMITED, limit, partition.is_failing, turn.pool(), turn.now)
 }
 
-/// Makes a batch from a finished job a waiting batch of its partition, or fails its records if the codec has failed.
+/// Makes a batch from a finished job a waiting batch of its partition, or fails its records if the
+/// codec has failed.
 pub(super) fn finish_batch(
     compression: BatchCompression,
     partitions: &mut Partitions,

@@ -44,10 +44,12 @@ impl Drain<'_> {
         }
     }
 
-    /// Opens the connections early, so that the first record does not have to wait for its connection after the producer id.
+    /// Opens the connections early, so that the first record does not have to wait for its
+    /// connection after the producer id.
     fn connect_to_ready_nodes(&mut self, routes: &mut Routes) {
         for (node, queue) in routes.nodes_mut() {
-            if !self.readiness_rule(node, queue).has_ready_batch(queue, self.partitions, self.wake) {
+            if !self.readiness_rule(node, queue).has_ready_batch(queue, self.partitions, self.wake)
+            {
                 continue;
             }
             let (network, now) = (&mut self.turn.client.network, self.turn.now);
@@ -101,27 +103,31 @@ impl Drain<'_> {
         ReadinessRule::new(node, queue, self.is_urgent(), &self.turn)
     }
 
-    /// Whether to ignore linger.ms, because a caller waits for a close, a commit, a flush or memory (behaviour accumulator_22).
+    /// Whether to ignore linger.ms, because a caller waits for a close, a commit, a flush or memory
+    /// (behaviour accumulator_22).
     fn is_urgent(&self) -> bool {
         self.must_flush || self.turn.accumulator.is_flushing() || self.turn.pool().has_waiters()
     }
 
-    /// Records whether the node has batches and accepts them, for partitioner.availability.timeout.ms.
+    /// Records whether the node has batches and accepts them, for
+    /// partitioner.availability.timeout.ms.
     fn observe_availability(&self, node: NodeId, queue: &mut NodeQueue) {
         if self.turn.settings.availability_timeout.is_zero() {
             return;
         }
         let accepts_requests = self.turn.client.network.can_send(node, self.turn.now);
         let mut partitions = queue.partitions.iter().filter_map(|id| self.partitions.expected(*id));
-        let has_batches =
-            partitions.any(|partition| !partition.waiting.is_empty() || partition.queue.oldest().is_some());
+        let has_batches = partitions
+            .any(|partition| !partition.waiting.is_empty() || partition.queue.oldest().is_some());
         queue.availability.observe(has_batches, accepts_requests, self.turn.now);
     }
 
-    /// Starts to compress the node's queued batches if one of them is ready (behaviour accumulator_77).
+    /// Starts to compress the node's queued batches if one of them is ready (behaviour
+    /// accumulator_77).
     ///
-    /// A batch that is compressed already is no reason for that, although it is ready. Otherwise each finished job would start another one
-    /// for the few records that have arrived meanwhile, and these would never linger.
+    /// A batch that is compressed already is no reason for that, although it is ready. Otherwise
+    /// each finished job would start another one for the few records that have arrived meanwhile,
+    /// and these would never linger.
     fn start_compression(&mut self, node: NodeId, queue: &mut NodeQueue, rule: &ReadinessRule) {
         let is_compressed = self.turn.settings.compression != Compression::None;
         if is_compressed && rule.has_ready_queued_batch(queue, self.partitions) {
@@ -129,21 +135,26 @@ impl Drain<'_> {
         }
     }
 
-    /// Whether the next request waits for the batches that are still being compressed (behaviour accumulator_73).
+    /// Whether the next request waits for the batches that are still being compressed (behaviour
+    /// accumulator_73).
     ///
-    /// The jobs end one after the other. If each result were sent at once, a request would carry a single batch, and five batches in flight
-    /// do not saturate a high-latency link. With acks=all, the leader would also wait for its followers once for each batch. So only an
-    /// idle broker gets the first batch at once.
+    /// The jobs end one after the other. If each result were sent at once, a request would carry a
+    /// single batch, and five batches in flight do not saturate a high-latency link. With acks=all,
+    /// the leader would also wait for its followers once for each batch. So only an idle broker
+    /// gets the first batch at once.
     fn awaits_compression(&self, node: NodeId, queue: &NodeQueue) -> bool {
         let is_busy = self.turn.client.network.in_flight(node) > 0;
         queue.compression.has_running_jobs() && (is_busy || queue.awaits_first_request)
     }
 
-    /// Takes one batch of each partition of the node, until the request is full. Skips blocked partitions.
+    /// Takes one batch of each partition of the node, until the request is full. Skips blocked
+    /// partitions.
     ///
-    /// If every request started with the same partition, a few busy partitions could fill all requests, and the records of the others would
-    /// expire. So the next request starts one partition later, or with the partition whose batch did not fit. The first batch of a request
-    /// is taken whatever its size, so a large batch cannot be passed over for ever (behaviour accumulator_24).
+    /// If every request started with the same partition, a few busy partitions could fill all
+    /// requests, and the records of the others would expire. So the next request starts one
+    /// partition later, or with the partition whose batch did not fit. The first batch of a request
+    /// is taken whatever its size, so a large batch cannot be passed over for ever (behaviour
+    /// accumulator_24).
     fn take_batches(&mut self, node: NodeId, queue: &mut NodeQueue) -> Vec<DrainedBatch> {
         let count = queue.partitions.len();
         let mut drained = Vec::with_capacity(count);
@@ -152,7 +163,9 @@ impl Drain<'_> {
         work::count(count);
         for step in 0..count {
             let place = (queue.drain_start + step) % count;
-            let Some(partition) = self.partitions.expected_mut(queue.partitions[place]) else { continue };
+            let Some(partition) = self.partitions.expected_mut(queue.partitions[place]) else {
+                continue;
+            };
             let room = space.room_for(&partition.queue.topic);
             let batch = match take_next_batch(partition, room, space.batch_limit, &mut self.turn) {
                 Ok(batch) => batch,
@@ -180,14 +193,16 @@ enum NoBatch {
     NoRoom,
 }
 
-/// Takes the next batch of a partition, if it can be sent and fits into `room`. Waiting batches come before queued ones.
+/// Takes the next batch of a partition, if it can be sent and fits into `room`. Waiting batches
+/// come before queued ones.
 fn take_next_batch(
     partition: &mut PartitionState,
     room: Room,
     limit: BatchLimit,
     turn: &mut SenderTurn<'_>,
 ) -> Result<ProducerBatch, NoBatch> {
-    // The loop repeats only after a split. It ends, because each piece has fewer records than the whole.
+    // The loop repeats only after a split. It ends, because each piece has fewer records than the
+    // whole.
     loop {
         if partition.blocked(turn.settings.policy, turn.now).is_some() {
             return Err(NoBatch::NothingToSend);
@@ -195,7 +210,8 @@ fn take_next_batch(
         let Some((place, next)) = partition.next_waiting() else {
             return take_queued_batch(partition, room, limit, turn);
         };
-        // A batch can exceed the limit of its link if it has compressed less than expected, or if its partition has moved to another broker.
+        // A batch can exceed the limit of its link if it has compressed less than expected, or if
+        // its partition has moved to another broker.
         let must_split = next.size() > limit.bytes && is_safe_to_split(next);
         if !must_split && !room.fits(next.size(), next.records) {
             return Err(NoBatch::NoRoom);
@@ -213,12 +229,15 @@ fn take_next_batch(
     }
 }
 
-/// Whether the producer may split a batch of its own accord, which requires that no broker can have written it.
+/// Whether the producer may split a batch of its own accord, which requires that no broker can have
+/// written it.
 ///
-/// Suppose that 60..=69 got no response from the former leader, and that the link to the new leader allows only half of its size. The new
-/// leader may have replicated the batch, and recognises a duplicate only by the exact range of its sequence numbers. It would refuse the
-/// piece 60..=64, and records that are in the log would fail. So such a batch keeps its size, even beyond the limit. The same holds for a
-/// batch with sequence numbers for a former topic, because it needs them again if the metadata returns to that topic.
+/// Suppose that 60..=69 got no response from the former leader, and that the link to the new leader
+/// allows only half of its size. The new leader may have replicated the batch, and recognises a
+/// duplicate only by the exact range of its sequence numbers. It would refuse the piece 60..=64,
+/// and records that are in the log would fail. So such a batch keeps its size, even beyond the
+/// limit. The same holds for a batch with sequence numbers for a former topic, because it needs
+/// them again if the metadata returns to that topic.
 fn is_safe_to_split(batch: &ProducerBatch) -> bool {
     batch.can_split() && !batch.completion().maybe_written() && batch.former_sequences.is_empty()
 }
@@ -243,7 +262,8 @@ fn take_queued_batch(
     }
 }
 
-/// Gives a batch its sequence numbers unless it has some, and writes its header. If that fails, it fails the records and returns `None`.
+/// Gives a batch its sequence numbers unless it has some, and writes its header. If that fails, it
+/// fails the records and returns `None`.
 fn seal(
     partition: &mut PartitionState,
     mut batch: ProducerBatch,
@@ -255,7 +275,8 @@ fn seal(
     match batch.seal(turn.pool(), turn.state.is_transactional()) {
         Ok(bytes) => Some(DrainedBatch { queue: partition.queue.id, batch, bytes }),
         Err(error) => {
-            // The batch has used up sequence numbers that the leader will never see, so the sequence must learn of the gap.
+            // The batch has used up sequence numbers that the leader will never see, so the
+            // sequence must learn of the gap.
             partition.sequence.fail(&batch, encoding_failure(&partition.queue, &error));
             None
         }
@@ -268,13 +289,15 @@ struct RequestSpace {
     batch_limit: BatchLimit,
     /// The limit for the batches together with their overhead.
     body_limit: usize,
-    /// The total size of batches beyond which the request takes no batch that has grown beyond batch.size.
+    /// The total size of batches beyond which the request takes no batch that has grown beyond
+    /// batch.size.
     grown_limit: usize,
     batch_size: usize,
     batch_bytes: usize,
     /// The bytes for the topics and partitions of the batches.
     overhead_bytes: usize,
-    /// The address of the last batch's topic name, which the queues of a topic share. `None` while the request is empty.
+    /// The address of the last batch's topic name, which the queues of a topic share. `None` while
+    /// the request is empty.
     last_topic: Option<usize>,
 }
 
@@ -285,8 +308,9 @@ impl RequestSpace {
         let controller = turn.client.network.sizes(node);
         let batch_limit = limits.sent_batch(controller);
         let body_limit = controller.produce_sizes(limits.bounds).request;
-        // Limit the request if it contains batches that have grown beyond batch.size. It may be as large as the `SizeController` allows for
-        // one batch, or as large as the request that Java's producer would send, whichever is more.
+        // Limit the request if it contains batches that have grown beyond batch.size. It may be as
+        // large as the `SizeController` allows for one batch, or as large as the request that
+        // Java's producer would send, whichever is more.
         let grown_limit = if batch_limit.bytes < body_limit {
             let java_request = count_full(ids, partitions).saturating_mul(batch_size);
             batch_limit.bytes.max(java_request)
@@ -304,7 +328,8 @@ impl RequestSpace {
         }
     }
 
-    /// The room for a batch of `topic`. The first batch always fits, or a batch above the limit could never be sent.
+    /// The room for a batch of `topic`. The first batch always fits, or a batch above the limit
+    /// could never be sent.
     fn room_for(&self, topic: &Arc<str>) -> Room {
         if self.last_topic.is_none() {
             return Room::UNLIMITED;
@@ -322,7 +347,8 @@ impl RequestSpace {
         self.last_topic = Some(Arc::as_ptr(topic).addr());
     }
 
-    /// An upper bound for what a batch of `topic` adds besides its own bytes. A topic whose batches are not adjacent is counted again.
+    /// An upper bound for what a batch of `topic` adds besides its own bytes. A topic whose batches
+    /// are not adjacent is counted again.
     fn overhead_for(&self, topic: &Arc<str>) -> usize {
         let is_same_topic = self.last_topic == Some(Arc::as_ptr(topic).addr());
         if is_same_topic { PARTITION_OVERHEAD } else { PARTITION_OVERHEAD + topic_overhead(topic) }
@@ -332,5 +358,7 @@ impl RequestSpace {
 /// The number of these partitions that probably have batch.size to send.
 fn count_full(ids: &[QueueId], partitions: &Partitions) -> usize {
     let partitions = ids.iter().filter_map(|id| partitions.expected(*id));
-    partitions.filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty()).count()
+    partitions
+        .filter(|partition| partition.queue.is_full() || !partition.waiting.is_empty())
+        .count()
 }

@@ -1,9 +1,11 @@
-//! Fails the batches whose delivery.timeout.ms has passed, and those for which waiting that long cannot help.
+//! Fails the batches whose delivery.timeout.ms has passed, and those for which waiting that long
+//! cannot help.
 //!
-//! A batch that fails here may have sequence numbers, and may be in the log. So it fails through `PartitionSequence::fail`, which holds
-//! back the partition's new batches until it is known whether the sequence has a gap. A call of `PartitionState::resolve` follows, because
-//! the failed batch may have been the last one in doubt. No response would then arrive to start the new sequence, and the batches behind it
-//! would wait until they expire too.
+//! A batch that fails here may have sequence numbers, and may be in the log. So it fails through
+//! `PartitionSequence::fail`, which holds back the partition's new batches until it is known
+//! whether the sequence has a gap. A call of `PartitionState::resolve` follows, because the failed
+//! batch may have been the last one in doubt. No response would then arrive to start the new
+//! sequence, and the batches behind it would wait until they expire too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,16 +26,20 @@ use crate::producer::producer_batch::ProducerBatch;
 use crate::time::Instant;
 use crate::work;
 
-/// The longest time between two renewals of a topic with queued records. It is well below the minimum of metadata.max.idle.ms.
+/// The longest time between two renewals of a topic with queued records. It is well below the
+/// minimum of metadata.max.idle.ms.
 const TOPIC_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (behaviour accumulator_27).
+/// Fails batches when delivery.timeout.ms has passed, whether they are in flight or not (behaviour
+/// accumulator_27).
 ///
-/// A check visits all active partitions, so it does not run in every turn. Instead, each check finds the time of the next one. A batch
-/// that the last check could not see must be reported with [`watch_queue`](Self::watch_queue) or [`watch_batch`](Self::watch_batch).
+/// A check visits all active partitions, so it does not run in every turn. Instead, each check
+/// finds the time of the next one. A batch that the last check could not see must be reported with
+/// [`watch_queue`](Self::watch_queue) or [`watch_batch`](Self::watch_batch).
 #[derive(Debug)]
 pub(super) struct BatchExpiry {
-    /// The earliest time at which a batch can expire or needs an age mark, or its topic must be renewed.
+    /// The earliest time at which a batch can expire or needs an age mark, or its topic must be
+    /// renewed.
     next_check_at: Instant,
 }
 
@@ -47,7 +53,12 @@ impl BatchExpiry {
     }
 
     /// Schedules the first check of a queue that has become active.
-    pub(super) fn watch_queue(&mut self, queue: &PartitionQueue, settings: &SenderSettings, now: Instant) {
+    pub(super) fn watch_queue(
+        &mut self,
+        queue: &PartitionQueue,
+        settings: &SenderSettings,
+        now: Instant,
+    ) {
         let oldest = queue.oldest().unwrap_or(now);
         self.next_check_at = self.next_check_at.min(oldest + check_interval(settings));
     }
@@ -57,7 +68,8 @@ impl BatchExpiry {
         self.next_check_at = self.next_check_at.min(expires_at(batch, settings.delivery_timeout));
     }
 
-    /// Fails expired batches, marks the age of open ones, and keeps the topics of the others from expiring.
+    /// Fails expired batches, marks the age of open ones, and keeps the topics of the others from
+    /// expiring.
     pub(super) fn fail_expired(
         &mut self,
         active: &[QueueId],
@@ -81,7 +93,9 @@ impl BatchExpiry {
         settings: &SenderSettings,
     ) {
         for id in active {
-            let Some(PartitionState { queue, waiting, .. }) = partitions.expected(*id) else { continue };
+            let Some(PartitionState { queue, waiting, .. }) = partitions.expected(*id) else {
+                continue;
+            };
             for batch in waiting {
                 let deadline = expires_at(batch, settings.delivery_timeout);
                 assert!(self.next_check_at <= deadline, "{queue:?}: a batch expires unnoticed");
@@ -90,7 +104,8 @@ impl BatchExpiry {
     }
 }
 
-/// How exactly the age of a queued record is known. A record can outlive its delivery.timeout.ms by up to twice this time.
+/// How exactly the age of a queued record is known. A record can outlive its delivery.timeout.ms by
+/// up to twice this time.
 fn age_precision(settings: &SenderSettings) -> Duration {
     (settings.delivery_timeout / 100).max(Duration::from_millis(10)).min(settings.delivery_timeout)
 }
@@ -100,7 +115,8 @@ fn check_interval(settings: &SenderSettings) -> Duration {
     age_precision(settings).min(TOPIC_RENEWAL_INTERVAL)
 }
 
-/// The time counts from the youngest record of the batch, so that no record fails before its own timeout.
+/// The time counts from the youngest record of the batch, so that no record fails before its own
+/// timeout.
 fn expires_at(batch: &ProducerBatch, timeout: Duration) -> Instant {
     batch.appended_at.last + timeout
 }
@@ -110,9 +126,11 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     let (settings, now) = (turn.settings, turn.now);
     let timeout = settings.delivery_timeout;
     let wait_reason = wait_reason_of(partition.leader, turn.client, now);
-    // Records that have waited for their leader have very different ages. If they left as one batch and the leader refused it, the oldest
-    // would fail only at the timeout of the youngest. A failing partition cuts its batches by age instead (behaviour accumulator_65).
-    let has_old_records = partition.queue.oldest().is_some_and(|at| now - at >= check_interval(settings));
+    // Records that have waited for their leader have very different ages. If they left as one batch
+    // and the leader refused it, the oldest would fail only at the timeout of the youngest. A
+    // failing partition cuts its batches by age instead (behaviour accumulator_65).
+    let has_old_records =
+        partition.queue.oldest().is_some_and(|at| now - at >= check_interval(settings));
     if has_old_records && wait_reason.is_some() {
         partition.is_failing = true;
     }
@@ -129,8 +147,8 @@ fn check_partition(partition: &mut PartitionState, turn: &mut SenderTurn<'_>) ->
     let next_in_flight_expiry = expire_in_flight(partition, timeout, turn);
     partition.resolve(settings.policy, turn.state);
     partition.queue.mark_age(age_precision(settings), now);
-    // Keep the topic from expiring. Appending to an open batch does not read the clock, so the caller cannot mark the topic as used
-    // (behaviour metadata_10).
+    // Keep the topic from expiring. Appending to an open batch does not read the clock, so the
+    // caller cannot mark the topic as used (behaviour metadata_10).
     if partition.has_pending_records()
         && let Some(topic) = turn.client.metadata.cluster().topic(&partition.queue.topic)
     {
@@ -150,7 +168,8 @@ fn wait_reason_of(leader: Option<NodeId>, client: &ClientCore, now: Instant) -> 
     }
 }
 
-/// Fails the partition's waiting and queued batches that are older than `timeout`. Returns when the next one expires.
+/// Fails the partition's waiting and queued batches that are older than `timeout`. Returns when the
+/// next one expires.
 ///
 /// `error` gets the partition's last error, if that has occurred during the life of the batch.
 fn expire_unsent(
@@ -183,12 +202,19 @@ fn expire_unsent(
     }
 }
 
-/// Fails the partition's batches in flight that are older than `timeout`. Returns when the next one expires.
+/// Fails the partition's batches in flight that are older than `timeout`. Returns when the next one
+/// expires.
 ///
-/// The callers get the error now, but the batches stay in flight. Suppose that 10..=19 expires, and that the leader acknowledges it a second
-/// later. That response shows that the sequence has no gap, so the partition continues at 20 in the same epoch. Until it arrives, no new
-/// batch of the partition is sent (behaviour idempotence_33). The socket may also still use the batch's memory (behaviour field_21).
-fn expire_in_flight(partition: &mut PartitionState, timeout: Duration, turn: &SenderTurn<'_>) -> Instant {
+/// The callers get the error now, but the batches stay in flight. Suppose that 10..=19 expires, and
+/// that the leader acknowledges it a second later. That response shows that the sequence has no
+/// gap, so the partition continues at 20 in the same epoch. Until it arrives, no new batch of the
+/// partition is sent (behaviour idempotence_33). The socket may also still use the batch's memory
+/// (behaviour field_21).
+fn expire_in_flight(
+    partition: &mut PartitionState,
+    timeout: Duration,
+    turn: &SenderTurn<'_>,
+) -> Instant {
     let mut next_expiry = Instant::FAR_FUTURE;
     for InFlightBatch { node, batch, .. } in &partition.in_flight {
         if batch.is_complete() {
@@ -200,18 +226,27 @@ fn expire_in_flight(partition: &mut PartitionState, timeout: Duration, turn: &Se
             continue;
         }
         let last_error = partition.last_error.since(batch.appended_at.first);
-        let known_cause = last_error.or_else(|| turn.client.network.unavailability(*node, turn.now));
+        let known_cause =
+            last_error.or_else(|| turn.client.network.unavailability(*node, turn.now));
         let cause = known_cause.unwrap_or_else(|| "the broker has not answered".into());
-        partition.sequence.fail(batch, Outcome::Failed(timed_out(&partition.queue, timeout, Some(cause))));
+        partition
+            .sequence
+            .fail(batch, Outcome::Failed(timed_out(&partition.queue, timeout, Some(cause))));
     }
     next_expiry
 }
 
 fn timed_out(queue: &PartitionQueue, timeout: Duration, cause: Option<Arc<str>>) -> ProduceError {
-    ProduceError::TimedOut { topic: Arc::clone(&queue.topic), partition: queue.partition, timeout, cause }
+    ProduceError::TimedOut {
+        topic: Arc::clone(&queue.topic),
+        partition: queue.partition,
+        timeout,
+        cause,
+    }
 }
 
-/// Fails the unsent batches without waiting for their timeout, because no broker accepts the client (behaviour security_30).
+/// Fails the unsent batches without waiting for their timeout, because no broker accepts the client
+/// (behaviour security_30).
 pub(super) fn fail_unauthenticated(
     active: &[QueueId],
     partitions: &mut Partitions,
@@ -229,8 +264,13 @@ pub(super) fn fail_unauthenticated(
     }
 }
 
-/// Fails the unsent batches without waiting for their timeout, because the client may not get a producer id (behaviour idempotence_35).
-pub(super) fn fail_unauthorized(active: &[QueueId], partitions: &mut Partitions, turn: &mut SenderTurn<'_>) {
+/// Fails the unsent batches without waiting for their timeout, because the client may not get a
+/// producer id (behaviour idempotence_35).
+pub(super) fn fail_unauthorized(
+    active: &[QueueId],
+    partitions: &mut Partitions,
+    turn: &mut SenderTurn<'_>,
+) {
     let error = |queue: &PartitionQueue| ProduceError::Refused {
         topic: Arc::clone(&queue.topic),
         partition: queue.partition,
@@ -243,11 +283,13 @@ pub(super) fn fail_unauthorized(active: &[QueueId], partitions: &mut Partitions,
     }
 }
 
-/// Fails the unsent batches of the partitions that no longer exist because their topic was recreated (behaviour metadata_72).
+/// Fails the unsent batches of the partitions that no longer exist because their topic was
+/// recreated (behaviour metadata_72).
 ///
-/// With the same topic id, a missing partition means outdated metadata, because a topic never loses partitions. Its records then wait. A
-/// new id must be confirmed first, or one response of a lagging broker could fail records that are deliverable. A batch in flight fails only
-/// after its attempt has ended, because the former topic may still acknowledge it.
+/// With the same topic id, a missing partition means outdated metadata, because a topic never loses
+/// partitions. Its records then wait. A new id must be confirmed first, or one response of a
+/// lagging broker could fail records that are deliverable. A batch in flight fails only after its
+/// attempt has ended, because the former topic may still acknowledge it.
 pub(super) fn fail_deleted_partitions(
     leaderless: &[QueueId],
     partitions: &mut Partitions,

@@ -10,10 +10,12 @@ use crate::network::{NodeId, RequestToken};
 use crate::producer::buffer_pool::QueueId;
 use crate::producer::partition_state::{PartitionState, Partitions};
 
-/// The produce requests without a result, at most max.in.flight.requests.per.connection for each node.
+/// The produce requests without a result, at most max.in.flight.requests.per.connection for each
+/// node.
 ///
-/// A request does not own its batches. They stay in their partitions, marked with the request's token, because a partition can stop waiting
-/// for a batch at a failover or an abort while the request goes on for the other partitions. Code that removes a batch in this way must call
+/// A request does not own its batches. They stay in their partitions, marked with the request's
+/// token, because a partition can stop waiting for a batch at a failover or an abort while the
+/// request goes on for the other partitions. Code that removes a batch in this way must call
 /// [`release_batch`](Self::release_batch).
 #[derive(Debug, Default)]
 pub(super) struct InFlightProduces(BTreeMap<RequestToken, InFlightProduce>);
@@ -69,11 +71,14 @@ impl InFlightProduces {
         self.0.values().any(|request| request.node == node && request.awaited_batches > 0)
     }
 
-    /// Panics unless the requests and the partitions agree on which batches are in flight, and to which node.
+    /// Panics unless the requests and the partitions agree on which batches are in flight, and to
+    /// which node.
     pub(super) fn check_invariants(&self, active: &[QueueId], partitions: &Partitions) {
         let mut batches: BTreeMap<RequestToken, usize> = BTreeMap::new();
         for id in active {
-            let Some(PartitionState { queue, in_flight, .. }) = partitions.expected(*id) else { continue };
+            let Some(PartitionState { queue, in_flight, .. }) = partitions.expected(*id) else {
+                continue;
+            };
             for sent in in_flight {
                 let node = self.0.get(&sent.token).map(|request| request.node);
                 assert_eq!(node, Some(sent.node), "{queue:?}: the request of a batch in flight");
@@ -88,7 +93,8 @@ impl InFlightProduces {
 }
 
 impl SentTopic {
-    /// Returns the index of `partition` in `partitions`. The search is skipped if it is at the index `guess`.
+    /// Returns the index of `partition` in `partitions`. The search is skipped if it is at the
+    /// index `guess`.
     pub(super) fn find(&self, partition: i32, guess: usize) -> Option<usize> {
         match self.partitions.get(guess) {
             Some((id, _)) if *id == partition => Some(guess),

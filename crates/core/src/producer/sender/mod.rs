@@ -1,7 +1,8 @@
-//! The Sender takes batches when they are ready, sends them to the partition's leader, and handles the results (Kafka: `Sender`, and the
-//! part of `RecordAccumulator` that it calls).
+//! The Sender takes batches when they are ready, sends them to the partition's leader, and handles
+//! the results (Kafka: `Sender`, and the part of `RecordAccumulator` that it calls).
 //!
-//! The driver owns it. Start with `poll`, which lists the steps of a turn. Each step borrows only the parts of the Sender that it needs.
+//! The driver owns it. Start with `poll`, which lists the steps of a turn. Each step borrows only
+//! the parts of the Sender that it needs.
 //!
 //! # Where a batch can be
 //!
@@ -13,19 +14,23 @@
 //!                                  └──────────────────┘
 //! ```
 //!
-//! Callers append to the *queued* batches in the [`RecordAccumulator`]. The *waiting* batches and those *in flight* belong to their
-//! `PartitionState`. A partition sends its waiting batches before its queued ones, because they are older. This module decides when and
-//! where a batch is sent. What the result of an attempt means for the batch is decided in `batch_state.rs`.
+//! Callers append to the *queued* batches in the [`RecordAccumulator`]. The *waiting* batches and
+//! those *in flight* belong to their `PartitionState`. A partition sends its waiting batches before
+//! its queued ones, because they are older. This module decides when and where a batch is sent.
+//! What the result of an attempt means for the batch is decided in `batch_state.rs`.
 //!
 //! # What the Sender ensures
 //!
-//! * Every record gets a result. A record that no response completes fails after delivery.timeout.ms, with its transaction, or when the
-//!   producer fails or is dropped.
-//! * Each attempt ends once. If the Sender has stopped waiting for a response, it ignores that response when it arrives.
-//! * No batch is overlooked. Callers do not wake the Sender for every batch, so a step that leaves a batch for later
-//!   must either ask for a turn ([`WakeTime`]) or wait for an event that causes one, such as a response.
-//! * A turn looks only at the active partitions, unless the producer has failed or its cluster was replaced. To be deterministic, it goes
-//!   through nodes by id, and through partitions in the order in which they became active.
+//! * Every record gets a result. A record that no response completes fails after
+//!   delivery.timeout.ms, with its transaction, or when the producer fails or is dropped.
+//! * Each attempt ends once. If the Sender has stopped waiting for a response, it ignores that
+//!   response when it arrives.
+//! * No batch is overlooked. Callers do not wake the Sender for every batch, so a step that leaves
+//!   a batch for later must either ask for a turn ([`WakeTime`]) or wait for an event that causes
+//!   one, such as a response.
+//! * A turn looks only at the active partitions, unless the producer has failed or its cluster was
+//!   replaced. To be deterministic, it goes through nodes by id, and through partitions in the
+//!   order in which they became active.
 
 mod active_partitions;
 mod compression;
@@ -76,7 +81,8 @@ type ProducerTurn<'a> = Turn<'a, ProducerState>;
 pub struct Sender {
     settings: SenderSettings,
     accumulator: Arc<RecordAccumulator>,
-    /// The state of each partition that has had records, with its sequence and the batches that wait or are in flight.
+    /// The state of each partition that has had records, with its sequence and the batches that
+    /// wait or are in flight.
     partitions: Partitions,
     /// The partitions that a turn looks at.
     active: ActivePartitions,
@@ -101,8 +107,9 @@ pub struct Sender {
 impl RequestManager<ProducerState> for Sender {
     /// Does everything that is due (Kafka: `Sender.runOnce`).
     ///
-    /// The order matters. Batches expire before anything is sent, because nothing else keeps a batch from being retried after its
-    /// delivery.timeout.ms. The routes are updated before their readers run, so that no batch goes to a leader that is known to be replaced.
+    /// The order matters. Batches expire before anything is sent, because nothing else keeps a
+    /// batch from being retried after its delivery.timeout.ms. The routes are updated before their
+    /// readers run, so that no batch goes to a leader that is known to be replaced.
     fn poll(&mut self, turn: &mut ProducerTurn<'_>) -> Instant {
         self.follow_fatal_error(turn.state);
         self.take_arrivals(turn.now);
@@ -156,7 +163,12 @@ impl RequestManager<ProducerState> for Sender {
             queue.compression.note_job_ended();
         }
         for batch in job.batches {
-            compression::finish_batch(batch, &mut self.partitions, &mut self.expiry, &self.settings);
+            compression::finish_batch(
+                batch,
+                &mut self.partitions,
+                &mut self.expiry,
+                &self.settings,
+            );
         }
     }
 
@@ -197,12 +209,13 @@ impl Sender {
         }
     }
 
-    /// After a fatal error, rejects new records and fails those that are not in flight. A batch in flight may still be acknowledged, so it
-    /// waits for its response.
+    /// After a fatal error, rejects new records and fails those that are not in flight. A batch in
+    /// flight may still be acknowledged, so it waits for its response.
     fn follow_fatal_error(&mut self, state: &ProducerState) {
         let Some(error) = state.fatal() else { return };
         if !self.has_failed {
-            // A transactional producer returns the error from its commit, so it cannot go unnoticed.
+            // A transactional producer returns the error from its commit, so it cannot go
+            // unnoticed.
             if !state.is_transactional() {
                 tracing::error!(%error, "the producer has failed permanently");
             }
@@ -210,7 +223,8 @@ impl Sender {
             self.accumulator.refuse(AppendError::Fatal(error.clone()));
             self.accumulator.abort(error);
         }
-        // This is repeated in each turn, because a response or a compression job may have added a waiting batch since the last one.
+        // This is repeated in each turn, because a response or a compression job may have added a
+        // waiting batch since the last one.
         self.fail_waiting_batches(error);
     }
 
@@ -221,7 +235,8 @@ impl Sender {
         });
     }
 
-    /// Fails the batches that cannot get a producer id, and those whose delivery.timeout.ms has passed.
+    /// Fails the batches that cannot get a producer id, and those whose delivery.timeout.ms has
+    /// passed.
     fn fail_undeliverable_batches(&mut self, turn: &mut ProducerTurn<'_>) {
         let turn = &mut SenderTurn::new(&self.settings, &self.accumulator, turn);
         if turn.state.is_identity_refused {
@@ -233,7 +248,8 @@ impl Sender {
         }
     }
 
-    /// Finds the leader of each active partition, and handles the batches that a change of the metadata affects (behaviour field_12).
+    /// Finds the leader of each active partition, and handles the batches that a change of the
+    /// metadata affects (behaviour field_12).
     fn follow_metadata(&mut self, turn: &mut ProducerTurn<'_>) {
         let Self { settings, accumulator, partitions, active, routes, requests, .. } = self;
         let turn = &mut SenderTurn::new(settings, accumulator, turn);
@@ -251,20 +267,28 @@ impl Sender {
         }
     }
 
-    /// Tells the callers' side which partitions are slow or unavailable: the partitioners avoid them, and the pool limits their memory.
+    /// Tells the callers' side which partitions are slow or unavailable: the partitioners avoid
+    /// them, and the pool limits their memory.
     fn steer_new_records(&mut self, turn: &mut ProducerTurn<'_>) {
         let turn = &SenderTurn::new(&self.settings, &self.accumulator, turn);
         self.load.update(self.active.ids(), &self.partitions, &self.routes, turn);
         self.unavailable.update(self.active.ids(), &self.partitions, &self.routes, turn);
     }
 
-    /// Sends the batches that are ready, as far as the transaction allows. Returns when more batches may be ready without any event.
+    /// Sends the batches that are ready, as far as the transaction allows. Returns when more
+    /// batches may be ready without any event.
     fn send_ready_batches(&mut self, turn: &mut ProducerTurn<'_>) -> Instant {
         let Self { settings, accumulator, partitions, active, routes, requests, .. } = self;
         let mut turn = SenderTurn::new(settings, accumulator, turn);
         let mut wake = WakeTime::NEVER;
         if turn.state.is_transactional() {
-            transactional::apply_to_partitions(active.ids(), partitions, requests, &mut wake, &mut turn);
+            transactional::apply_to_partitions(
+                active.ids(),
+                partitions,
+                requests,
+                &mut wake,
+                &mut turn,
+            );
             transactional::apply_to_nodes(routes, turn.state);
             if !transactional::allows_sending(turn.state, turn.now) {
                 return wake.at();
@@ -275,7 +299,8 @@ impl Sender {
         wake.at()
     }
 
-    /// Stops looking at the partitions without records, and frees what the producer has not used for a while.
+    /// Stops looking at the partitions without records, and frees what the producer has not used
+    /// for a while.
     fn release_idle_partitions(&mut self, turn: &mut ProducerTurn<'_>) {
         let turn = &mut SenderTurn::new(&self.settings, &self.accumulator, turn);
         let was_active = !self.active.ids().is_empty();
@@ -305,7 +330,8 @@ impl Sender {
 }
 
 impl Drop for Sender {
-    /// Fails the remaining records, including those in flight. If new records were not rejected before, the driver has panicked.
+    /// Fails the remaining records, including those in flight. If new records were not rejected
+    /// before, the driver has panicked.
     fn drop(&mut self) {
         let (refusal, error) = if self.accumulator.is_refusing() {
             (AppendError::Closed, ProduceError::Closed)

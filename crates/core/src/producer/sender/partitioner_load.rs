@@ -17,10 +17,12 @@ use crate::producer::producer_batch::ProducerBatch;
 use crate::time::Instant;
 use crate::work;
 
-/// The minimum time between two measurements, because each one takes the lock of every active partition.
+/// The minimum time between two measurements, because each one takes the lock of every active
+/// partition.
 const INTERVAL: Duration = Duration::from_millis(10);
 
-/// With many partitions, the interval is this time for each of them. Measuring then takes about 1 % of the driver's time.
+/// With many partitions, the interval is this time for each of them. Measuring then takes about 1 %
+/// of the driver's time.
 const INTERVAL_PER_PARTITION: Duration = Duration::from_micros(50);
 
 /// The number of unsent batches of each active partition of a topic.
@@ -43,8 +45,8 @@ impl PartitionerLoad {
         Self { is_adaptive, ..Self::default() }
     }
 
-    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are unresponsive or accept no requests (behaviour
-    /// unhealthy_38).
+    /// Gives the partitioners the queue lengths in batches, and excludes nodes that are
+    /// unresponsive or accept no requests (behaviour unhealthy_38).
     pub(super) fn update(
         &mut self,
         active: &[QueueId],
@@ -53,9 +55,11 @@ impl PartitionerLoad {
         turn: &SenderTurn<'_>,
     ) {
         let has_unresponsive_node = turn.client.network.has_unresponsive_node();
-        // Update immediately when a broker becomes unresponsive. A record that is placed on an unresponsive leader stays there.
+        // Update immediately when a broker becomes unresponsive. A record that is placed on an
+        // unresponsive leader stays there.
         let responsiveness_changes = turn.client.network.responsiveness_changes();
-        let is_due = turn.now >= self.next_update_at || self.responsiveness_changes != responsiveness_changes;
+        let is_due = turn.now >= self.next_update_at
+            || self.responsiveness_changes != responsiveness_changes;
         let may_need_weights = has_unresponsive_node || (self.is_adaptive && !active.is_empty());
         let has_work = may_need_weights || !self.weighted_topics.is_empty();
         if !is_due || !has_work {
@@ -66,7 +70,8 @@ impl PartitionerLoad {
         self.responsiveness_changes = responsiveness_changes;
 
         let Some(cluster) = routes.cluster() else { return };
-        let measured = measure_queues(active, partitions, has_unresponsive_node, turn.settings.batch_size);
+        let measured =
+            measure_queues(active, partitions, has_unresponsive_node, turn.settings.batch_size);
         let mut weighted_topics = BTreeSet::new();
         for (name, lengths) in &measured {
             let Some(topic) = cluster.topic(name) else { continue };
@@ -80,11 +85,14 @@ impl PartitionerLoad {
             if load.is_some() {
                 weighted_topics.insert(Arc::clone(name));
             }
-            // The weights come first, because the partitioner uses them to choose its next partition.
+            // The weights come first, because the partitioner uses them to choose its next
+            // partition.
             partitioner.set_load(load);
-            partitioner.leave_unusable(topic, |partition| usable.iter().any(|(id, _)| *id == partition));
+            partitioner
+                .leave_unusable(topic, |partition| usable.iter().any(|(id, _)| *id == partition));
         }
-        // A topic that is no longer measured must not keep its old weights, or it would go on avoiding a broker that has recovered.
+        // A topic that is no longer measured must not keep its old weights, or it would go on
+        // avoiding a broker that has recovered.
         for name in &self.weighted_topics {
             if !measured.contains_key(name)
                 && let Some(partitioner) = turn.accumulator.partitioner(name)
@@ -95,7 +103,8 @@ impl PartitionerLoad {
         self.weighted_topics = weighted_topics;
     }
 
-    /// The partitions of `topic` that may get records without a key, each with the length of its queue.
+    /// The partitions of `topic` that may get records without a key, each with the length of its
+    /// queue.
     fn usable_partitions(
         &self,
         topic: &TopicInfo,
@@ -119,18 +128,21 @@ impl PartitionerLoad {
     }
 }
 
-/// Whether the node is unresponsive, or has not accepted its batches for longer than partitioner.availability.timeout.ms.
+/// Whether the node is unresponsive, or has not accepted its batches for longer than
+/// partitioner.availability.timeout.ms.
 fn must_avoid(node: NodeId, routes: &Routes, turn: &SenderTurn<'_>) -> bool {
     if turn.client.network.is_unresponsive(node) {
         return true;
     }
-    routes.node(node).is_some_and(|queue| queue.availability.is_stalled(turn.settings.availability_timeout))
+    routes
+        .node(node)
+        .is_some_and(|queue| queue.availability.is_stalled(turn.settings.availability_timeout))
 }
 
 /// Returns the queue lengths of the active partitions, by topic.
 ///
-/// Many topics have only records with a key, and never use their partitioner. They are skipped, unless a node is unresponsive: their first
-/// record without a key must then avoid it too.
+/// Many topics have only records with a key, and never use their partitioner. They are skipped,
+/// unless a node is unresponsive: their first record without a key must then avoid it too.
 fn measure_queues(
     active: &[QueueId],
     partitions: &Partitions,
@@ -144,7 +156,8 @@ fn measure_queues(
             continue;
         }
         work::count(1);
-        // Batches grow, so their number says little. The length is the number of batches of batch.size that the bytes would fill.
+        // Batches grow, so their number says little. The length is the number of batches of
+        // batch.size that the bytes would fill.
         let waiting_bytes: usize = partition.waiting.iter().map(ProducerBatch::size).sum();
         let length = (partition.queue.sizes().all + waiting_bytes) / batch_size.max(1);
         let of_topic = measured.entry(Arc::clone(&partition.queue.topic)).or_default();

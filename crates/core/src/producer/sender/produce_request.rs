@@ -30,8 +30,8 @@ pub(super) struct DrainedBatch {
     pub(super) bytes: Bytes,
 }
 
-/// Sends the batches in one request, which puts them in flight. If the node does not accept the request, they become waiting batches and
-/// the result is false.
+/// Sends the batches in one request, which puts them in flight. If the node does not accept the
+/// request, they become waiting batches and the result is false.
 pub(super) fn send_produce_request(
     node: NodeId,
     drained: Vec<DrainedBatch>,
@@ -43,7 +43,8 @@ pub(super) fn send_produce_request(
     let versions = allowed_versions(&drained, partitions, turn);
     let request = build_request(topic_data, versions, turn);
     if turn.state.is_transactional() {
-        // From now on a broker may know the transaction, so it can no longer end without EndTxn, and its timeout runs.
+        // From now on a broker may know the transaction, so it can no longer end without EndTxn,
+        // and its timeout runs.
         turn.state.transaction.started_at.get_or_insert(turn.now);
         turn.state.transaction.leaders.insert(node);
     }
@@ -59,15 +60,17 @@ pub(super) fn send_produce_request(
     requests.insert(token, node, sent_topics, drained.len());
     for DrainedBatch { queue, batch, .. } in drained {
         let Some(partition) = partitions.expected_mut(queue) else { continue };
-        // A request with names reaches whichever topic has the name. If the topic is recreated, the new log may therefore have this batch,
-        // and new sequence numbers would write it twice (`PartitionSequence::change_topic`).
+        // A request with names reaches whichever topic has the name. If the topic is recreated, the
+        // new log may therefore have this batch, and new sequence numbers would write it twice
+        // (`PartitionSequence::change_topic`).
         partition.sequence.was_sent_by_name |= is_sent_by_name;
         partition.begin_attempt(batch, token, node, turn.now);
     }
     true
 }
 
-/// Groups the batches by topic. Returns the data for the request, and the same topics as the Sender remembers them for the response.
+/// Groups the batches by topic. Returns the data for the request, and the same topics as the Sender
+/// remembers them for the response.
 fn group_by_topic(
     drained: &[DrainedBatch],
     partitions: &Partitions,
@@ -76,13 +79,19 @@ fn group_by_topic(
     let mut sent: Vec<SentTopic> = Vec::new();
     let mut places: HashMap<&str, usize, FixedState> = HashMap::default();
     for DrainedBatch { queue: id, bytes, .. } in drained {
-        let Some(PartitionState { queue, topic_id, .. }) = partitions.expected(*id) else { continue };
+        let Some(PartitionState { queue, topic_id, .. }) = partitions.expected(*id) else {
+            continue;
+        };
         let place = *places.entry(&queue.topic).or_insert(topics.len());
         let is_new_topic = place == topics.len();
         if is_new_topic {
             let name = queue.topic.to_string();
             topics.push(TopicProduceData { name, topic_id: *topic_id, partition_data: Vec::new() });
-            sent.push(SentTopic { name: Arc::clone(&queue.topic), id: *topic_id, partitions: Vec::new() });
+            sent.push(SentTopic {
+                name: Arc::clone(&queue.topic),
+                id: *topic_id,
+                partitions: Vec::new(),
+            });
         }
         let data = PartitionProduceData { index: queue.partition, records: Some(bytes.clone()) };
         topics[place].partition_data.push(data);
@@ -106,7 +115,8 @@ fn allowed_versions(
     if sent_partitions.any(|partition| partition.topic_id.is_zero()) {
         versions.max = versions.max.min(LAST_VERSION_WITH_NAMES);
     }
-    // The version tells the leader which protocol the transaction uses, and so whether it must add the partition itself.
+    // The version tells the leader which protocol the transaction uses, and so whether it must add
+    // the partition itself.
     if turn.state.is_transactional() {
         if turn.state.settings.is_v2 {
             versions.min = FIRST_VERSION_OF_TV2;
@@ -135,20 +145,25 @@ fn build_request(
     ClientRequest {
         versions,
         expects_response: settings.acks != Acks::None,
-        // A repeated request is harmless, because the broker ignores batches whose sequence numbers it already has. The exception is a
-        // broker that would append a late copy after the end of its transaction.
+        // A repeated request is harmless, because the broker ignores batches whose sequence numbers
+        // it already has. The exception is a broker that would append a late copy after the end of
+        // its transaction.
         may_repeat: settings.policy.is_idempotent() && !turn.state.settings.accepts_late_batches,
         ..ClientRequest::new(request, settings.request_timeout)
     }
 }
 
-/// Whether the connection to `node` will choose a version that identifies topics by name instead of by id.
+/// Whether the connection to `node` will choose a version that identifies topics by name instead of
+/// by id.
 fn will_use_topic_names(node: NodeId, versions: VersionRange, turn: &SenderTurn<'_>) -> bool {
     let Some(supported) = turn.client.network.api_versions(node) else { return false };
-    supported.latest(ApiKey::Produce, versions).is_some_and(|version| version <= LAST_VERSION_WITH_NAMES)
+    supported
+        .latest(ApiKey::Produce, versions)
+        .is_some_and(|version| version <= LAST_VERSION_WITH_NAMES)
 }
 
-/// Call this before the attempts begin, because it recognises a retry by the number of earlier attempts.
+/// Call this before the attempts begin, because it recognises a retry by the number of earlier
+/// attempts.
 fn record_metrics(node: NodeId, drained: &[DrainedBatch], turn: &SenderTurn<'_>) {
     let metrics = turn.client.network.metrics();
     record_request(drained.iter().map(|drained| &drained.batch), &mut metrics.lock());

@@ -1,5 +1,6 @@
-//! Handles produce responses (Kafka: `Sender.handleProduceResponse`): finds the result of each batch, passes it to its partition, and
-//! applies what it says about the metadata and the sizes of batches. The decision about the batch is in `batch_state.rs`.
+//! Handles produce responses (Kafka: `Sender.handleProduceResponse`): finds the result of each
+//! batch, passes it to its partition, and applies what it says about the metadata and the sizes of
+//! batches. The decision about the batch is in `batch_state.rs`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -40,11 +41,14 @@ pub(super) struct ProduceResponseHandler<'a> {
 impl ProduceResponseHandler<'_> {
     /// Gives a result to each batch that still waits for this request.
     ///
-    /// A batch succeeds only if the response says so about its own partition, or with acks=0. If the response leaves a partition out or
-    /// cannot be decoded, the leader may or may not have written the batch, just as after a lost connection. Counting it as written could
-    /// lose its records, and leaving it in flight would block the partition, because no other response will come.
+    /// A batch succeeds only if the response says so about its own partition, or with acks=0. If
+    /// the response leaves a partition out or cannot be decoded, the leader may or may not have
+    /// written the batch, just as after a lost connection. Counting it as written could lose its
+    /// records, and leaving it in flight would block the partition, because no other response will
+    /// come.
     pub(super) fn handle_result(mut self, result: Result<Response, RequestFailure>) {
-        // Use the same jitter for all batches of the request, so that they are sent again in one request.
+        // Use the same jitter for all batches of the request, so that they are sent again in one
+        // request.
         self.turn.client.backoff().change_jitter();
         let sizes = self.turn.client.network.sizes(self.request.node);
         let is_request_oversized = sizes.may_have_outgrown_peer(self.turn.settings.limits.bounds);
@@ -54,7 +58,9 @@ impl ProduceResponseHandler<'_> {
                 AttemptResult::Acknowledged { base_offset: None, log_append_time: None }
             }
             Ok(response) => match self.handle_response(&response) {
-                Ok(()) => no_response("the broker's response does not include the partition".into()),
+                Ok(()) => {
+                    no_response("the broker's response does not include the partition".into())
+                }
                 Err(cause) => no_response(cause),
             },
             Err(failure) if may_have_been_sent(&failure) => no_response(failure.to_string().into()),
@@ -69,7 +75,8 @@ impl ProduceResponseHandler<'_> {
         }
     }
 
-    /// Completes the batches that the response mentions. It ignores topics and partitions that were not in the request.
+    /// Completes the batches that the response mentions. It ignores topics and partitions that were
+    /// not in the request.
     ///
     /// # Errors
     /// The reason why the response cannot be used.
@@ -119,13 +126,15 @@ impl ProduceResponseHandler<'_> {
         }
     }
 
-    /// Removes this request's batch from its partition. `None` if it already has a result from this response, or if the Sender has stopped
-    /// waiting for it. Its topic may even have been freed since then.
+    /// Removes this request's batch from its partition. `None` if it already has a result from this
+    /// response, or if the Sender has stopped waiting for it. Its topic may even have been freed
+    /// since then.
     fn take_in_flight(&mut self, queue: QueueId) -> Option<InFlightBatch> {
         self.partitions.get_mut(queue)?.take_in_flight(self.token)
     }
 
-    /// Uses the new leader from the response, if there is one (KIP-951). This saves a metadata request (behaviour metadata_07).
+    /// Uses the new leader from the response, if there is one (KIP-951). This saves a metadata
+    /// request (behaviour metadata_07).
     fn apply_leader_hint(
         &mut self,
         queue: QueueId,
@@ -139,8 +148,9 @@ impl ProduceResponseHandler<'_> {
         if !has_hint {
             return;
         }
-        // If the topic was recreated since the request, the epoch belongs to the former topic. It is probably higher than those of the new
-        // one, so the client would take the real leader for outdated.
+        // If the topic was recreated since the request, the epoch belongs to the former topic. It
+        // is probably higher than those of the new one, so the client would take the real leader
+        // for outdated.
         let metadata = &mut self.turn.client.metadata;
         if !sent_topic_id.is_zero()
             && let Some(current_id) = metadata.cluster().topic_id(&queue.topic)
@@ -150,21 +160,28 @@ impl ProduceResponseHandler<'_> {
         }
         let hint = LeaderHint { leader_id: leader.leader_id, leader_epoch: leader.leader_epoch };
         if !metadata.apply_leader_hint(&queue.topic, queue.partition, hint, nodes) {
-            // Even if the hint names no usable broker, a newer epoch shows that the cached leader is outdated.
+            // Even if the hint names no usable broker, a newer epoch shows that the cached leader
+            // is outdated.
             metadata.last_seen_epoch_newer(&queue.topic, queue.partition, hint.leader_epoch);
         }
     }
 
-    /// Whether to believe the responding broker if it denies having the batch. A former leader gives the same answer, while its successor
-    /// may have written the batch, and would write it again in a new epoch.
+    /// Whether to believe the responding broker if it denies having the batch. A former leader
+    /// gives the same answer, while its successor may have written the batch, and would write it
+    /// again in a new epoch.
     fn is_leader_confirmed(&self, queue: QueueId, batch: &ProducerBatch) -> bool {
         let Some(partition) = self.partitions.expected(queue) else { return false };
         let metadata = &self.turn.client.metadata;
-        partition.sequence.is_leader_confirmed(self.request.node, partition.leader, metadata, self.turn.now)
-            && !partition.has_stale_leader_epoch(batch)
+        partition.sequence.is_leader_confirmed(
+            self.request.node,
+            partition.leader,
+            metadata,
+            self.turn.now,
+        ) && !partition.has_stale_leader_epoch(batch)
     }
 
-    /// Passes the result of an attempt to the partition, and does the part of the resulting action that goes beyond the partition.
+    /// Passes the result of an attempt to the partition, and does the part of the resulting action
+    /// that goes beyond the partition.
     fn complete_batch(&mut self, id: QueueId, mut sent: InFlightBatch, mut result: AttemptResult) {
         let (node, size) = (sent.node, sent.batch.size());
         let batch_size = self.turn.settings.batch_size;
@@ -176,15 +193,19 @@ impl ProduceResponseHandler<'_> {
         if matches!(result, AttemptResult::Acknowledged { .. }) {
             partition.streak.end();
         }
-        let is_too_large =
-            matches!(result.code(), Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE));
+        let is_too_large = matches!(
+            result.code(),
+            Some(ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE)
+        );
         let action = partition.end_attempt(sent, &result, &mut self.turn.attempt_context());
         match action {
             Action::ConfirmLeader => {
                 let metadata = &mut self.turn.client.metadata;
                 partition.sequence.begin_leader_check(node, metadata, self.turn.now);
-                metadata
-                    .ask_another_broker(node, RefreshReason::Stale(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+                metadata.ask_another_broker(
+                    node,
+                    RefreshReason::Stale(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
+                );
             }
             Action::Split => {
                 self.turn.count_split();
@@ -196,7 +217,8 @@ impl ProduceResponseHandler<'_> {
         }
     }
 
-    /// If the attempt has failed, keeps its error for the batches that expire, and notes whether it counts against `retries`.
+    /// If the attempt has failed, keeps its error for the batches that expire, and notes whether it
+    /// counts against `retries`.
     fn note_failure(&mut self, id: QueueId, sent: &mut InFlightBatch, result: &AttemptResult) {
         let (settings, now) = (self.turn.settings, self.turn.now);
         let client = &mut *self.turn.client;
@@ -208,11 +230,13 @@ impl ProduceResponseHandler<'_> {
                 if code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
                     client.network.note_wrong_broker(sent.node, now);
                 }
-                format!("{code}: {}", response.error_message.as_deref().unwrap_or(code.message())).into()
+                format!("{code}: {}", response.error_message.as_deref().unwrap_or(code.message()))
+                    .into()
             }
             AttemptResult::NoResponse { cause, .. } => {
-                // The client has closed the connection of a broker that has left. Java's producer would still be waiting on that
-                // connection, so the failures within that time need not count against `retries`.
+                // The client has closed the connection of a broker that has left. Java's producer
+                // would still be waiting on that connection, so the failures within that time need
+                // not count against `retries`.
                 let has_broker_left = client.metadata.cluster().node(sent.node).is_none();
                 if settings.policy.retries > 0 && has_broker_left {
                     sent.batch.early_attempts.begin(now + settings.request_timeout);
@@ -221,7 +245,8 @@ impl ProduceResponseHandler<'_> {
             }
             AttemptResult::NotSent { cause } => Arc::clone(cause),
         };
-        // Without idempotence, each attempt that gets no answer may be another copy in the log, so `retries` must limit all of them.
+        // Without idempotence, each attempt that gets no answer may be another copy in the log, so
+        // `retries` must limit all of them.
         let may_be_exempt_from_retries = sent.batch.sequence.is_some() || result.code().is_some();
         if may_be_exempt_from_retries {
             sent.batch.early_attempts.note_failure(now);
@@ -234,8 +259,9 @@ impl ProduceResponseHandler<'_> {
         self.routes.mark_stale();
     }
 
-    /// Limits the size of later batches. The broker's limit applies to all partitions of the topic (behaviour accumulator_66), but a limit
-    /// below batch.size stays with the partition whose batch was refused.
+    /// Limits the size of later batches. The broker's limit applies to all partitions of the topic
+    /// (behaviour accumulator_66), but a limit below batch.size stays with the partition whose
+    /// batch was refused.
     fn lower_max_batch(&mut self, id: QueueId, bytes: usize) {
         let Some(partition) = self.partitions.expected(id) else { return };
         let was_higher = partition.queue.lower_max_batch(bytes, self.turn.now);
@@ -251,8 +277,8 @@ impl ProduceResponseHandler<'_> {
     }
 }
 
-/// Finds the topics of a request for its response. Kafka's brokers do not keep the order of the request, and identify a topic by its id from
-/// Produce 13 on, and before that by its name.
+/// Finds the topics of a request for its response. Kafka's brokers do not keep the order of the
+/// request, and identify a topic by its id from Produce 13 on, and before that by its name.
 struct SentTopicIndex<'a>(HashMap<SentTopicKey<'a>, &'a SentTopic, FixedState>);
 
 #[derive(PartialEq, Eq, Hash)]
@@ -281,7 +307,8 @@ impl<'a> SentTopicIndex<'a> {
     }
 }
 
-/// Whether a broker may have received a request that has failed in this way. Only a request that could not be built was certainly not sent.
+/// Whether a broker may have received a request that has failed in this way. Only a request that
+/// could not be built was certainly not sent.
 fn may_have_been_sent(failure: &RequestFailure) -> bool {
     match failure {
         RequestFailure::UnsupportedVersion { .. } | RequestFailure::Encode(_) => false,
@@ -300,9 +327,11 @@ fn if_known(value: i64) -> Option<i64> {
     if value >= 0 { Some(value) } else { None }
 }
 
-/// Requests a metadata refresh after an error that requires one. A lost connection triggers its own.
+/// Requests a metadata refresh after an error that requires one. A lost connection triggers its
+/// own.
 fn demand_refresh(code: ErrorCode, metadata: &mut Metadata) {
-    // A former leader that is cut off from the cluster has lost its followers, and returns these errors (behaviour metadata_63).
+    // A former leader that is cut off from the cluster has lost its followers, and returns these
+    // errors (behaviour metadata_63).
     let lacks_followers = matches!(
         code,
         ErrorCode::NOT_ENOUGH_REPLICAS
@@ -314,11 +343,12 @@ fn demand_refresh(code: ErrorCode, metadata: &mut Metadata) {
     }
 }
 
-/// Adds the size of a large batch to the reason why it got no response. A gateway that closes connections above some size gives no reason,
-/// and the batch is never split, so only the user can help.
+/// Adds the size of a large batch to the reason why it got no response. A gateway that closes
+/// connections above some size gives no reason, and the batch is never split, so only the user can
+/// help.
 ///
-/// The size is probably the cause only if an earlier attempt also had an unknown outcome. The death of a broker explains only one lost
-/// attempt.
+/// The size is probably the cause only if an earlier attempt also had an unknown outcome. The death
+/// of a broker explains only one lost attempt.
 fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
     let size = batch.size();
     let could_be_smaller = size > DEFAULT_BATCH_SIZE && batch.can_split();
@@ -327,8 +357,8 @@ fn with_size_advice(cause: &Arc<str>, batch: &ProducerBatch) -> Arc<str> {
         return Arc::clone(cause);
     }
     format!(
-        "{cause}; the batch has {size} bytes: if that is too large for a gateway or a slow link on the way, \
-         lower `milena.batch.max.bytes`"
+        "{cause}; the batch has {size} bytes: if that is too large for a gateway or a slow link \
+         on the way, lower `milena.batch.max.bytes`"
     )
     .into()
 }

@@ -1,6 +1,7 @@
 //! Decides whether a node has a batch that must be sent now (Kafka: `RecordAccumulator.ready`).
 //!
-//! One ready batch is enough for a request, which then takes the batches of the node's other partitions along, however young they are.
+//! One ready batch is enough for a request, which then takes the batches of the node's other
+//! partitions along, however young they are.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ enum Readiness {
     Ready,
     /// The partition may become ready at this time, without any event.
     CheckAt(Instant),
-    /// Only an event that causes a turn can make it ready, such as a response or the end of a compression job.
+    /// Only an event that causes a turn can make it ready, such as a response or the end of a
+    /// compression job.
     AwaitsEvent,
 }
 
@@ -40,11 +42,17 @@ pub(super) struct ReadinessRule {
 }
 
 impl ReadinessRule {
-    pub(super) fn new(node: NodeId, queue: &NodeQueue, is_urgent: bool, turn: &SenderTurn<'_>) -> Self {
+    pub(super) fn new(
+        node: NodeId,
+        queue: &NodeQueue,
+        is_urgent: bool,
+        turn: &SenderTurn<'_>,
+    ) -> Self {
         Self {
             is_urgent,
             ready_size: ready_size_for(node, queue, turn),
-            is_busy: turn.client.network.in_flight(node) > 0 || queue.compression.has_running_jobs(),
+            is_busy: turn.client.network.in_flight(node) > 0
+                || queue.compression.has_running_jobs(),
             linger: turn.settings.linger,
             paced_until: paced_until(node, queue, turn),
             policy: turn.settings.policy,
@@ -71,12 +79,19 @@ impl ReadinessRule {
         false
     }
 
-    /// Whether a batch that is still queued is ready in its own right, and would not merely be taken along by a request.
-    pub(super) fn has_ready_queued_batch(&self, queue: &NodeQueue, partitions: &Partitions) -> bool {
+    /// Whether a batch that is still queued is ready in its own right, and would not merely be
+    /// taken along by a request.
+    pub(super) fn has_ready_queued_batch(
+        &self,
+        queue: &NodeQueue,
+        partitions: &Partitions,
+    ) -> bool {
         for id in &queue.partitions {
             let Some(partition) = partitions.expected(*id) else { continue };
             work::count(1);
-            if partition.waiting.is_empty() && matches!(self.check_partition(partition), Readiness::Ready) {
+            if partition.waiting.is_empty()
+                && matches!(self.check_partition(partition), Readiness::Ready)
+            {
                 return true;
             }
         }
@@ -100,16 +115,19 @@ impl ReadinessRule {
         self.check_queue(&partition.queue)
     }
 
-    /// Finds the readiness of the queued batches, and tells the callers when they must wake the Sender.
+    /// Finds the readiness of the queued batches, and tells the callers when they must wake the
+    /// Sender.
     fn check_queue(&self, queue: &PartitionQueue) -> Readiness {
-        // Set the hints before looking at the queue. In the other order, a caller could fill the batch in between and compare it with the old,
-        // larger size. It would not wake the Sender, and the full batch would wait for the rest of linger.ms.
+        // Set the hints before looking at the queue. In the other order, a caller could fill the
+        // batch in between and compare it with the old, larger size. It would not wake the Sender,
+        // and the full batch would wait for the rest of linger.ms.
         queue.set_wake_size(self.ready_size.max(BATCH_HEADER_LEN + 1));
         queue.set_leader_busy(self.is_busy);
 
         let Some(oldest) = queue.oldest() else {
-            // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise the Sender must come back by itself, at
-            // the earliest time at which the linger time of such a batch can end.
+            // A new batch of an active partition wakes the Sender only if linger.ms is 0. Otherwise
+            // the Sender must come back by itself, at the earliest time at which the linger time of
+            // such a batch can end.
             if self.linger.is_zero() {
                 return Readiness::AwaitsEvent;
             }
@@ -121,13 +139,15 @@ impl ReadinessRule {
             return Readiness::Ready;
         }
 
-        // A broker handles the requests of a connection one after the other, so an awaited batch gains little by leaving before the last
-        // response has arrived. If it did, each of 256 waiting callers would get a request of its own, instead of sharing the next one.
+        // A broker handles the requests of a connection one after the other, so an awaited batch
+        // gains little by leaving before the last response has arrived. If it did, each of 256
+        // waiting callers would get a request of its own, instead of sharing the next one.
         if !self.is_busy && queue.is_awaited() {
             return Readiness::Ready;
         }
 
-        // `sizes` takes the lock that callers need for appending, so call it only if the queue reports a full batch.
+        // `sizes` takes the lock that callers need for appending, so call it only if the queue
+        // reports a full batch.
         if queue.is_full() {
             let sizes = queue.sizes();
             if sizes.closed || sizes.first >= self.ready_size {
@@ -138,14 +158,16 @@ impl ReadinessRule {
     }
 }
 
-/// Returns the earliest time at which the end of linger.ms may cause the node's next request (behaviour accumulator_79).
+/// Returns the earliest time at which the end of linger.ms may cause the node's next request
+/// (behaviour accumulator_79).
 ///
-/// Suppose that the round trip takes 200 ms, and that linger.ms is 5. The five requests that may be in flight would leave within 25 ms, and
-/// the next record would have to wait 175 ms for a response. If the requests are 40 ms apart, a steady stream of records never waits longer
-/// than that. On a short link, this gap is less than linger.ms, so it changes nothing.
+/// Suppose that the round trip takes 200 ms, and that linger.ms is 5. The five requests that may be
+/// in flight would leave within 25 ms, and the next record would have to wait 175 ms for a
+/// response. If the requests are 40 ms apart, a steady stream of records never waits longer than
+/// that. On a short link, this gap is less than linger.ms, so it changes nothing.
 ///
-/// The second request is not delayed, because that would only slow down a producer with occasional records. The price is one gap of 75 ms
-/// in the first round trip after a pause.
+/// The second request is not delayed, because that would only slow down a producer with occasional
+/// records. The price is one gap of 75 ms in the first round trip after a pause.
 fn paced_until(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> Instant {
     let network = &turn.client.network;
     if network.in_flight(node) < 2 || turn.settings.linger.is_zero() {
@@ -160,7 +182,8 @@ fn ready_size_for(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> usi
     let (settings, network) = (turn.settings, &turn.client.network);
     let in_flight = network.in_flight(node);
     if in_flight >= network.in_flight_limit() {
-        // The node accepts no requests, so new records do not have to wake the Sender. The next response will.
+        // The node accepts no requests, so new records do not have to wake the Sender. The next
+        // response will.
         return usize::MAX;
     }
     let half_request = settings.max_request_size / 2;
@@ -173,7 +196,8 @@ fn ready_size_for(node: NodeId, queue: &NodeQueue, turn: &SenderTurn<'_>) -> usi
 
 /// Returns batch.size for an idle node, and twice as much for each request in flight.
 ///
-/// The cost depends on the number of requests rather than their size. So the busier the broker is, the larger the batches become.
+/// The cost depends on the number of requests rather than their size. So the busier the broker is,
+/// the larger the batches become.
 fn size_for_load(batch_size: usize, in_flight: usize) -> usize {
     let doublings = u32::try_from(in_flight).unwrap_or(u32::MAX).min(usize::BITS / 2);
     batch_size.saturating_mul(1 << doublings)

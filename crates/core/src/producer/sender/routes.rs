@@ -17,16 +17,18 @@ use crate::work;
 
 /// The active partitions, grouped by leader.
 ///
-/// After [`update`](Self::update), each active partition is in exactly one list: that of its leader, or `leaderless`. Looking up all leaders
-/// in each turn would be too slow, so that happens only when the metadata has changed or an attempt has failed.
+/// After [`update`](Self::update), each active partition is in exactly one list: that of its
+/// leader, or `leaderless`. Looking up all leaders in each turn would be too slow, so that happens
+/// only when the metadata has changed or an attempt has failed.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
     nodes: BTreeMap<NodeId, NodeQueue>,
     leaderless: Vec<QueueId>,
-    /// The snapshot that the routes were computed from. Holding it makes every change of the metadata produce a new snapshot, so it is
-    /// enough to compare the pointers.
+    /// The snapshot that the routes were computed from. Holding it makes every change of the
+    /// metadata produce a new snapshot, so it is enough to compare the pointers.
     cluster: Option<Arc<Cluster>>,
-    /// The number of active partitions that have a route. Partitions that became active since then are behind them in the list.
+    /// The number of active partitions that have a route. Partitions that became active since then
+    /// are behind them in the list.
     routed_count: usize,
     /// Whether the next update computes all routes again, even from the same snapshot.
     are_stale: bool,
@@ -34,16 +36,19 @@ pub(super) struct Routes {
     version: u64,
 }
 
-/// The active partitions of a node, and the progress of sending to it. Only `partitions` is reset when the routes are computed again.
+/// The active partitions of a node, and the progress of sending to it. Only `partitions` is reset
+/// when the routes are computed again.
 #[derive(Debug, Default)]
 pub(super) struct NodeQueue {
     pub(super) partitions: Vec<QueueId>,
-    /// The index in `partitions` at which the next request starts (behaviour accumulator_24). The list may have become shorter since.
+    /// The index in `partitions` at which the next request starts (behaviour accumulator_24). The
+    /// list may have become shorter since.
     pub(super) drain_start: usize,
     /// When the last produce request was sent.
     pub(super) sent_at: Instant,
-    /// Whether the node's next request is its first one in a TV2 transaction. Each request with a new partition costs the broker a
-    /// request to the coordinator, so the first one collects as many partitions as possible (behaviour transactions_26).
+    /// Whether the node's next request is its first one in a TV2 transaction. Each request with a
+    /// new partition costs the broker a request to the coordinator, so the first one collects as
+    /// many partitions as possible (behaviour transactions_26).
     pub(super) awaits_first_request: bool,
     pub(super) compression: NodeCompression,
     pub(super) availability: NodeAvailability,
@@ -58,7 +63,8 @@ impl Routes {
         self.nodes.get_mut(&node)
     }
 
-    /// The nodes in the order of their ids. A node stays here without partitions for as long as it is in the metadata.
+    /// The nodes in the order of their ids. A node stays here without partitions for as long as it
+    /// is in the metadata.
     pub(super) fn nodes_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut NodeQueue)> {
         self.nodes.iter_mut().map(|(node, queue)| (*node, queue))
     }
@@ -87,8 +93,8 @@ impl Routes {
         routed.expected_id().is_some() && routed.expected_id() != current.expected_id()
     }
 
-    /// Finds the leaders of the partitions that have become active, or of all active partitions if necessary. Returns whether the metadata
-    /// has changed since the last call.
+    /// Finds the leaders of the partitions that have become active, or of all active partitions if
+    /// necessary. Returns whether the metadata has changed since the last call.
     pub(super) fn update(
         &mut self,
         active: &[QueueId],
@@ -106,7 +112,9 @@ impl Routes {
             self.retain(|_| false);
             self.add_missing(active, partitions, turn);
             let cluster = turn.client.metadata.cluster();
-            self.nodes.retain(|node, queue| !queue.partitions.is_empty() || cluster.node(*node).is_some());
+            self.nodes.retain(|node, queue| {
+                !queue.partitions.is_empty() || cluster.node(*node).is_some()
+            });
         } else if self.routed_count < active.len() {
             self.add_missing(active, partitions, turn);
         }
@@ -114,7 +122,12 @@ impl Routes {
     }
 
     /// Adds the routes of the active partitions that have none.
-    fn add_missing(&mut self, active: &[QueueId], partitions: &mut Partitions, turn: &mut SenderTurn<'_>) {
+    fn add_missing(
+        &mut self,
+        active: &[QueueId],
+        partitions: &mut Partitions,
+        turn: &mut SenderTurn<'_>,
+    ) {
         let unrouted = &active[self.routed_count..];
         self.routed_count = active.len();
         self.version += 1;
@@ -162,15 +175,17 @@ impl Routes {
         if has_new_metadata {
             for id in &self.leaderless {
                 let Some(partition) = partitions.expected(*id) else { continue };
-                // The request may create the topic. A partition stays active for a while after its last record, and must not bring a
-                // deleted topic back then (behaviour metadata_65).
+                // The request may create the topic. A partition stays active for a while after its
+                // last record, and must not bring a deleted topic back then (behaviour
+                // metadata_65).
                 let topic = &partition.queue.topic;
                 if partition.has_pending_records() && metadata.cluster().topic(topic).is_none() {
                     metadata.add_topic(topic, turn.now);
                 }
             }
         }
-        // Do not request again while a refresh is pending: the response to the first request would then be treated as outdated.
+        // Do not request again while a refresh is pending: the response to the first request would
+        // then be treated as outdated.
         if !metadata.update_requested() {
             metadata.request_update(RefreshReason::UnknownLeader);
         }
@@ -183,7 +198,10 @@ impl Routes {
         assert_eq!(self.routed_count, active.len(), "the number of partitions with a route");
         let mut check_route = |leader: Option<NodeId>, ids: &[QueueId]| {
             for id in ids {
-                assert!(unrouted.remove(id), "{id:?} has a route, but is not active or has another one");
+                assert!(
+                    unrouted.remove(id),
+                    "{id:?} has a route, but is not active or has another one"
+                );
                 let known = partitions.get(*id).map(|partition| partition.leader);
                 assert_eq!(known, Some(leader), "the leader of {id:?}");
             }
@@ -205,15 +223,15 @@ fn copy_metadata(partition: &mut PartitionState, cluster: &Cluster, policy: Poli
         partition.leader = info.leader;
         partition.leader_epoch = info.leader_epoch;
     } else {
-        // If a recreated topic no longer has this partition, the partition keeps the old topic id. That is how `fail_deleted_partitions`
-        // tells this case from outdated metadata.
+        // If a recreated topic no longer has this partition, the partition keeps the old topic id.
+        // That is how `fail_deleted_partitions` tells this case from outdated metadata.
         partition.leader = None;
         partition.leader_epoch = None;
     }
 }
 
-/// Measures how long a node has had batches without accepting them, for partitioner.availability.timeout.ms (Kafka:
-/// `RecordAccumulator.NodeLatencyStats`).
+/// Measures how long a node has had batches without accepting them, for
+/// partitioner.availability.timeout.ms (Kafka: `RecordAccumulator.NodeLatencyStats`).
 #[derive(Debug, Default)]
 pub(super) struct NodeAvailability {
     /// When the node last had batches to send.
@@ -232,9 +250,11 @@ impl NodeAvailability {
         }
     }
 
-    /// Whether the node has had batches, but has not accepted them, for longer than `timeout`. A timeout of zero turns the check off.
+    /// Whether the node has had batches, but has not accepted them, for longer than `timeout`. A
+    /// timeout of zero turns the check off.
     pub(super) fn is_stalled(&self, timeout: Duration) -> bool {
-        let (Some(had_batches_at), Some(accepted_at)) = (self.had_batches_at, self.accepted_at) else {
+        let (Some(had_batches_at), Some(accepted_at)) = (self.had_batches_at, self.accepted_at)
+        else {
             return false;
         };
         !timeout.is_zero() && had_batches_at - accepted_at > timeout

@@ -1,7 +1,8 @@
 //! The Sender's part of a transaction: which partitions may send, and which records fail with it.
 //!
-//! The `TransactionManager` talks to the coordinator, and writes into `ProducerState` what the Sender must do with the records. The Sender
-//! reports back through the same state: the partitions that must be added, and whether the next transaction needs a new epoch.
+//! The `TransactionManager` talks to the coordinator, and writes into `ProducerState` what the
+//! Sender must do with the records. The Sender reports back through the same state: the partitions
+//! that must be added, and whether the next transaction needs a new epoch.
 
 use std::sync::Arc;
 
@@ -39,11 +40,13 @@ fn has_timed_out(state: &ProducerState, now: Instant) -> bool {
 /// Marks the nodes that have not yet got a request of this TV2 transaction.
 pub(super) fn apply_to_nodes(routes: &mut Routes, state: &ProducerState) {
     for (node, queue) in routes.nodes_mut() {
-        queue.awaits_first_request = state.settings.is_v2 && !state.transaction.leaders.contains(&node);
+        queue.awaits_first_request =
+            state.settings.is_v2 && !state.transaction.leaders.contains(&node);
     }
 }
 
-/// Fails the records of a transaction that has timed out or is being aborted. Otherwise prepares the partitions for sending.
+/// Fails the records of a transaction that has timed out or is being aborted. Otherwise prepares
+/// the partitions for sending.
 pub(super) fn apply_to_partitions(
     active: &[QueueId],
     partitions: &mut Partitions,
@@ -67,10 +70,12 @@ pub(super) fn apply_to_partitions(
     }
 }
 
-/// Starts a new sequence if the producer has a new epoch, and asks for a new epoch if the sequence may have a gap.
+/// Starts a new sequence if the producer has a new epoch, and asks for a new epoch if the sequence
+/// may have a gap.
 ///
-/// Within a transaction, a broken sequence stays broken. A new epoch aborts the open transaction, so the records that it has already
-/// written would be lost, while the later ones could still be committed.
+/// Within a transaction, a broken sequence stays broken. A new epoch aborts the open transaction,
+/// so the records that it has already written would be lost, while the later ones could still be
+/// committed.
 fn check_sequence(
     partition: &mut PartitionState,
     requests: &mut InFlightProduces,
@@ -79,11 +84,19 @@ fn check_sequence(
     let Some(identity) = state.identity() else { return };
     if partition.sequence.is_older_than(identity) {
         partition.sequence = PartitionSequence::default();
-        // These batches already have their results. Their responses must not change the new sequence.
-        give_up_in_flight(partition, GiveUp::Expired, &ProduceError::TransactionAborted, requests, state);
+        // These batches already have their results. Their responses must not change the new
+        // sequence.
+        give_up_in_flight(
+            partition,
+            GiveUp::Expired,
+            &ProduceError::TransactionAborted,
+            requests,
+            state,
+        );
     } else if partition.sequence.is_unresolved() {
         state.transaction.needs_new_epoch = true;
-        // The batches can reach the new topic only in a new epoch. If the transaction has not started, they wait for that epoch.
+        // The batches can reach the new topic only in a new epoch. If the transaction has not
+        // started, they wait for that epoch.
         if partition.sequence.belongs_to_former_topic() && state.transaction.started_at.is_some() {
             let error = ProduceError::Refused {
                 topic: Arc::clone(&partition.queue.topic),
@@ -96,29 +109,32 @@ fn check_sequence(
     }
 }
 
-/// Below TV2, holds the batches of a partition until the coordinator has added it (behaviour transactions_04). The coordinator writes the
-/// markers only to the partitions that it knows, so a batch in any other one would be neither committed nor aborted.
+/// Below TV2, holds the batches of a partition until the coordinator has added it (behaviour
+/// transactions_04). The coordinator writes the markers only to the partitions that it knows, so a
+/// batch in any other one would be neither committed nor aborted.
 fn check_addition(partition: &mut PartitionState, wake: &mut WakeTime, turn: &mut SenderTurn<'_>) {
     let queue = &partition.queue;
     let transaction = &mut turn.state.transaction;
-    partition.awaits_addition = !turn.state.settings.is_v2 && !transaction.partitions.contains(&queue.id);
+    partition.awaits_addition =
+        !turn.state.settings.is_v2 && !transaction.partitions.contains(&queue.id);
     if !partition.awaits_addition {
         return;
     }
-    // Send only one batch at first. The leader may have forgotten the producer since its last transaction, and would accept any
-    // sequence number.
+    // Send only one batch at first. The leader may have forgotten the producer since its last
+    // transaction, and would accept any sequence number.
     partition.sequence.is_probing = true;
     if queue.oldest().is_some() {
         let name = || TopicPartition::new(Arc::clone(&queue.topic), queue.partition);
         transaction.new_partitions.entry(queue.id).or_insert_with(name);
     } else if !turn.settings.linger.is_zero() {
-        // A new batch of an active partition does not wake the Sender, so check again after linger.ms.
+        // A new batch of an active partition does not wake the Sender, so check again after
+        // linger.ms.
         wake.no_later_than(turn.now + turn.settings.linger);
     }
 }
 
-/// Fails all records of the partition because transaction.timeout.ms has passed, and names what they have waited for (behaviour
-/// transactions_25).
+/// Fails all records of the partition because transaction.timeout.ms has passed, and names what
+/// they have waited for (behaviour transactions_25).
 fn time_out_records(
     partition: &mut PartitionState,
     requests: &mut InFlightProduces,
@@ -143,10 +159,15 @@ fn time_out_records(
 
 /// Fails the records of the partition because the transaction is being aborted.
 ///
-/// Below TV2, the abort waits for the batches in flight, because EndTxn does not change the epoch. A batch that reached its leader after
-/// the marker could become a part of the next transaction, and be committed with it. With TV2, the leader refuses such a batch because its
-/// epoch is old, so the abort does not have to wait (behaviour transactions_24).
-fn abort_records(partition: &mut PartitionState, requests: &mut InFlightProduces, state: &mut ProducerState) {
+/// Below TV2, the abort waits for the batches in flight, because EndTxn does not change the epoch.
+/// A batch that reached its leader after the marker could become a part of the next transaction,
+/// and be committed with it. With TV2, the leader refuses such a batch because its epoch is old, so
+/// the abort does not have to wait (behaviour transactions_24).
+fn abort_records(
+    partition: &mut PartitionState,
+    requests: &mut InFlightProduces,
+    state: &mut ProducerState,
+) {
     let which = if state.settings.is_v2 { GiveUp::All } else { GiveUp::Expired };
     give_up_in_flight(partition, which, &ProduceError::TransactionAborted, requests, state);
     fail_unsent(partition, &ProduceError::TransactionAborted, state);
@@ -160,7 +181,8 @@ enum GiveUp {
     Expired,
 }
 
-/// Stops waiting for the responses of batches in flight, and fails those of their records that have no result yet.
+/// Stops waiting for the responses of batches in flight, and fails those of their records that have
+/// no result yet.
 fn give_up_in_flight(
     partition: &mut PartitionState,
     which: GiveUp,
@@ -171,7 +193,8 @@ fn give_up_in_flight(
     while let Some(sent) =
         partition.in_flight.pop_front_if(|sent| which == GiveUp::All || sent.batch.is_complete())
     {
-        // The request may still reach the leader. Only a new epoch keeps its batch out of the next transaction.
+        // The request may still reach the leader. Only a new epoch keeps its batch out of the next
+        // transaction.
         state.transaction.needs_new_epoch = true;
         sent.batch.complete(Outcome::Failed(error.clone()));
         requests.release_batch(sent.token);
@@ -181,7 +204,8 @@ fn give_up_in_flight(
 /// Fails the waiting and the queued batches of the partition.
 fn fail_unsent(partition: &mut PartitionState, error: &ProduceError, state: &mut ProducerState) {
     for batch in partition.waiting.drain(..) {
-        // A batch with sequence numbers may leave a gap, which the next transaction could not cross in this epoch.
+        // A batch with sequence numbers may leave a gap, which the next transaction could not cross
+        // in this epoch.
         if batch.sequence.is_some() {
             state.transaction.needs_new_epoch = true;
         }

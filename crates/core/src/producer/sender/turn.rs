@@ -1,4 +1,5 @@
-//! What every part of the Sender works with in a turn: the settings, the rest of the client, and the time of the next turn.
+//! What every part of the Sender works with in a turn: the settings, the rest of the client, and
+//! the time of the next turn.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +65,8 @@ impl SenderSettings {
 pub(super) struct SenderTurn<'a> {
     pub(super) settings: &'a SenderSettings,
     pub(super) accumulator: &'a RecordAccumulator,
-    /// The producer id, the transaction and the fatal error, which the Sender shares with the other request managers.
+    /// The producer id, the transaction and the fatal error, which the Sender shares with the other
+    /// request managers.
     pub(super) state: &'a mut ProducerState,
     /// The metadata and the connections.
     pub(super) client: &'a mut ClientCore,
@@ -102,7 +104,8 @@ impl<'a> SenderTurn<'a> {
     }
 }
 
-/// The earliest time at which a step of this turn wants another turn, for example because a linger time or a backoff ends then.
+/// The earliest time at which a step of this turn wants another turn, for example because a linger
+/// time or a backoff ends then.
 ///
 /// It is collected anew in each turn, so a step that is still waiting must ask again.
 #[derive(Debug)]

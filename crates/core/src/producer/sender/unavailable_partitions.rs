@@ -10,11 +10,13 @@ use crate::producer::buffer_pool::QueueId;
 use crate::producer::partition_state::{PartitionState, Partitions};
 use crate::work;
 
-/// The active partitions whose leader is unresponsive or missing, as the buffer pool last heard of them.
+/// The active partitions whose leader is unresponsive or missing, as the buffer pool last heard of
+/// them.
 ///
-/// Such a partition gets records but frees no memory. Suppose that one of three brokers dies while the application writes 30 MB/s. Its
-/// partitions would fill a buffer.memory of 32 MB in about three seconds, and `send` would then block for the healthy partitions too. So the
-/// pool gives the unavailable partitions only a share of the memory (behaviour unhealthy_37).
+/// Such a partition gets records but frees no memory. Suppose that one of three brokers dies while
+/// the application writes 30 MB/s. Its partitions would fill a buffer.memory of 32 MB in about
+/// three seconds, and `send` would then block for the healthy partitions too. So the pool gives the
+/// unavailable partitions only a share of the memory (behaviour unhealthy_37).
 #[derive(Debug, Default)]
 pub(super) struct UnavailablePartitions {
     /// The reason for each partition.
@@ -66,6 +68,8 @@ fn unavailability_of(partition: &PartitionState, network: &NetworkClient) -> Opt
             Some(format!("broker {leader} ({}) does not answer", network.address(leader)))
         }
         Some(_) => None,
-        None => Some(format!("partition {} of topic {} has no leader", queue.partition, queue.topic)),
+        None => {
+            Some(format!("partition {} of topic {} has no leader", queue.partition, queue.topic))
+        }
     }
 }

@@ -23,7 +23,10 @@ pub enum TransactionError {
         state: &'static str,
     },
     /// max.block.ms has passed. The driver continues, and the same call waits for it again.
-    #[error("cannot {call} within `max.block.ms` ({timeout:?}): {cause}. It may succeed if you try again")]
+    #[error(
+        "cannot {call} within `max.block.ms` ({timeout:?}): {cause}. It may succeed if you try \
+         again"
+    )]
     TimedOut {
         /// The call.
         call: &'static str,
@@ -32,7 +35,8 @@ pub enum TransactionError {
         /// What the driver waits for.
         cause: Arc<str>,
     },
-    /// The coordinator does not accept the client. The driver continues, and the same call waits for it again.
+    /// The coordinator does not accept the client. The driver continues, and the same call waits
+    /// for it again.
     #[error(transparent)]
     Authentication(AuthenticationFailure),
     /// The producer is not allowed to use its transactional.id. `init` can be called again.
@@ -53,11 +57,16 @@ impl From<TransactionError> for Error {
                 Some(ErrorCode::INVALID_TRANSACTION_TIMEOUT) => ErrorKind::Config,
                 code => code.map_or(ErrorKind::Closed, ErrorKind::of),
             };
-            failure.partition.iter().fold(Self::new(kind, error.clone()).with_code(failure.code), Self::at)
+            failure
+                .partition
+                .iter()
+                .fold(Self::new(kind, error.clone()).with_code(failure.code), Self::at)
         };
         match &error {
             TransactionError::WrongState { .. } => Self::new(ErrorKind::Refused, error),
-            TransactionError::TimedOut { .. } => Self::new(ErrorKind::Timeout, error).retriable(true),
+            TransactionError::TimedOut { .. } => {
+                Self::new(ErrorKind::Timeout, error).retriable(true)
+            }
             TransactionError::Authentication(failure) => failure.clone().into(),
             TransactionError::NotAuthorized(failure) => of_failure(failure),
             TransactionError::Abortable(failure) => {
@@ -170,13 +179,21 @@ mod tests {
         let (retriable, abortable) = ([true, false, false], [false, true, false]);
         let (fatal, permanent) = ([false, false, true], [false; 3]);
         for (error, expected, kind) in [
-            (TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() }, retriable, ErrorKind::Timeout),
+            (
+                TimedOut { call: "", timeout: Duration::ZERO, cause: "".into() },
+                retriable,
+                ErrorKind::Timeout,
+            ),
             (Abortable(of(ErrorCode::INVALID_PRODUCER_EPOCH)), abortable, ErrorKind::Aborted),
             (Fatal(of(ErrorCode::PRODUCER_FENCED)), fatal, ErrorKind::Fenced),
             (Fatal(of(ErrorCode::INVALID_PRODUCER_ID_MAPPING)), fatal, ErrorKind::Refused),
             (Fatal(of(ErrorCode::INVALID_TRANSACTION_TIMEOUT)), fatal, ErrorKind::Config),
             (Fatal(of(ErrorCode::UNSUPPORTED_VERSION)), fatal, ErrorKind::Unsupported),
-            (NotAuthorized(of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)), permanent, ErrorKind::NotAuthorized),
+            (
+                NotAuthorized(of(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
+                permanent,
+                ErrorKind::NotAuthorized,
+            ),
         ] {
             let error = Error::from(error);
             let found = [error.is_retriable(), error.is_abortable(), error.is_fatal()];
@@ -192,7 +209,11 @@ mod tests {
             (ErrorKind::RecordTooLarge, false, false),
         ] {
             let error = Error::new(kind, "refused").retriable(is_retriable);
-            assert_eq!(TransactionFailure::of_unqueued(&error).is_temporary, is_temporary, "{kind:?}");
+            assert_eq!(
+                TransactionFailure::of_unqueued(&error).is_temporary,
+                is_temporary,
+                "{kind:?}"
+            );
         }
     }
 }

@@ -10,11 +10,12 @@ use crate::producer::ProducerIdentity;
 use crate::signal::Signal;
 use crate::sync::{AtomicBool, AtomicWaker, Mutex, MutexGuard, Ordering};
 
-/// Begins and ends the transactions of a producer. The application makes one call at a time, and appends no record during a call that
-/// ends the transaction.
+/// Begins and ends the transactions of a producer. The application makes one call at a time, and
+/// appends no record during a call that ends the transaction.
 ///
-/// Each async call waits for at most max.block.ms. After that, or if its future is dropped, the driver continues. The same call then
-/// waits for the result again. All calls fail with a [`TransactionError`].
+/// Each async call waits for at most max.block.ms. After that, or if its future is dropped, the
+/// driver continues. The same call then waits for the result again. All calls fail with a
+/// [`TransactionError`].
 #[derive(Debug)]
 pub struct TransactionHandle {
     calls: Mutex<TransactionCalls>,
@@ -34,8 +35,8 @@ impl TransactionHandle {
         }
     }
 
-    /// Gets a producer id, and fences earlier producers with this transactional.id. The coordinator aborts their open transaction,
-    /// unless `keeps_prepared` is set (KIP-939).
+    /// Gets a producer id, and fences earlier producers with this transactional.id. The coordinator
+    /// aborts their open transaction, unless `keeps_prepared` is set (KIP-939).
     pub async fn init(&self, keeps_prepared: bool) -> Result<(), TransactionError> {
         self.call(TransactionCall::Init { keeps_prepared }).await
     }
@@ -55,7 +56,8 @@ impl TransactionHandle {
         }
     }
 
-    /// Prevents the commit of the open transaction, for example because one of its records was not queued.
+    /// Prevents the commit of the open transaction, for example because one of its records was not
+    /// queued.
     pub fn fail(&self, failure: TransactionFailure) {
         self.update(|calls| {
             // Fail only an open transaction. In any other state, EndTxn may already be in flight.
@@ -92,9 +94,9 @@ impl TransactionHandle {
 
     /// Like [`commit`](Self::commit), but returns an abortable error only after the abort.
     pub async fn commit_or_abort(&self) -> Result<(), TransactionError> {
-        self.update(
-            |calls| if calls.unreported.is_some() { Ok(()) } else { calls.start(TransactionCall::Commit) },
-        )?;
+        self.update(|calls| {
+            if calls.unreported.is_some() { Ok(()) } else { calls.start(TransactionCall::Commit) }
+        })?;
         self.finish_abandoned().await
     }
 
@@ -103,7 +105,8 @@ impl TransactionHandle {
         self.call(TransactionCall::Abort).await
     }
 
-    /// Waits for all records and offsets, and returns the producer id and epoch that identify the transaction (KIP-939).
+    /// Waits for all records and offsets, and returns the producer id and epoch that identify the
+    /// transaction (KIP-939).
     pub async fn prepare(&self) -> Result<ProducerIdentity, TransactionError> {
         self.call(TransactionCall::Prepare).await?;
         match &self.lock().phase {
@@ -112,8 +115,8 @@ impl TransactionHandle {
         }
     }
 
-    /// Ends the prepared transaction, if there is one: commits it if it is `decided`, and aborts any other.
-    /// Returns whether it is committed.
+    /// Ends the prepared transaction, if there is one: commits it if it is `decided`, and aborts
+    /// any other. Returns whether it is committed.
     pub async fn complete(
         &self,
         decided: Option<ProducerIdentity>,
@@ -136,14 +139,16 @@ impl TransactionHandle {
         }
     }
 
-    /// Aborts the open transaction in the background. A commit in progress continues, and a prepared transaction stays.
+    /// Aborts the open transaction in the background. A commit in progress continues, and a
+    /// prepared transaction stays.
     pub fn abandon(&self) {
         if self.update(TransactionCalls::abandon) {
             self.driver.notify();
         }
     }
 
-    /// Waits for the end of an [abandoned](Self::abandon) transaction. If its commit has failed, returns that error once.
+    /// Waits for the end of an [abandoned](Self::abandon) transaction. If its commit has failed,
+    /// returns that error once.
     pub async fn finish_abandoned(&self) -> Result<(), TransactionError> {
         self.abandon();
         if self.update(TransactionCalls::resume) { self.wait_for_result().await } else { Ok(()) }

@@ -23,32 +23,37 @@ use crate::warnings::{Activity, FailureStreak};
 
 type ProducerTurn<'a> = Turn<'a, ProducerState>;
 
-/// An idle producer raises its epoch at this interval. Otherwise the coordinator forgets its transactional.id after a week.
+/// An idle producer raises its epoch at this interval. Otherwise the coordinator forgets its
+/// transactional.id after a week.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(24);
 
-/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the coordinator mistakes a delayed copy for
-/// a newer producer, and fences this one. A copy that arrives within the pause does no harm (behaviour transactions_20).
+/// The pause before a first InitProducerId without a response is repeated. It has no epoch, so the
+/// coordinator mistakes a delayed copy for a newer producer, and fences this one. A copy that
+/// arrives within the pause does no harm (behaviour transactions_20).
 const FIRST_INIT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The failures since the last successful request.
 #[derive(Debug, Default)]
 struct FailedAttempts {
     count: u32,
-    /// Whether a commit among them was sent to a broker. An attempt can also fail before that, in the lookup of the coordinator.
+    /// Whether a commit among them was sent to a broker. An attempt can also fail before that, in
+    /// the lookup of the coordinator.
     may_have_committed: bool,
     retry_at: Instant,
     last_error: Option<Arc<str>>,
     streak: FailureStreak,
 }
 
-/// Kafka: `TransactionManager`. The engine polls it after the Sender, so that it sees the Sender's results in the same turn.
+/// Kafka: `TransactionManager`. The engine polls it after the Sender, so that it sees the Sender's
+/// results in the same turn.
 #[derive(Debug)]
 pub(in crate::producer) struct TransactionManager {
     handle: Arc<TransactionHandle>,
     accumulator: Arc<RecordAccumulator>,
     max_block: Duration,
     features: TransactionFeatures,
-    /// The producer id and epoch. [`ProducerState`] has none while the epoch is being raised, so that the Sender waits.
+    /// The producer id and epoch. [`ProducerState`] has none while the epoch is being raised, so
+    /// that the Sender waits.
     identity: Option<ProducerIdentity>,
     renew_at: Instant,
     /// The offsets in the open transaction.
@@ -90,13 +95,15 @@ impl TransactionManager {
         }
         if turn.now >= turn.state.transaction_deadline() {
             let timeout = turn.state.settings.timeout;
-            let cause = self.wait_reason(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
+            let cause =
+                self.wait_reason(turn).map(|cause| format!(": {cause}")).unwrap_or_default();
             let text = format!("it timed out after `transaction.timeout.ms` ({timeout:?}){cause}");
             self.fail_transaction(TransactionFailure::temporary(text), turn);
         }
     }
 
-    /// Fails the transaction if the topic of one of its offsets was recreated. Offsets can wait for a coordinator for a long time.
+    /// Fails the transaction if the topic of one of its offsets was recreated. Offsets can wait for
+    /// a coordinator for a long time.
     fn check_offsets(&self, turn: &mut ProducerTurn<'_>) {
         let waiting = self.handle.lock().offsets.front().map(Arc::clone);
         if turn.state.transaction.handling != RecordHandling::Discard
@@ -112,21 +119,26 @@ impl TransactionManager {
     }
 
     fn fail_producer(&self, failure: TransactionFailure, turn: &mut ProducerTurn<'_>) {
-        turn.state.fail(ProduceError::Fatal { code: failure.code, cause: Arc::clone(&failure.text) });
+        turn.state
+            .fail(ProduceError::Fatal { code: failure.code, cause: Arc::clone(&failure.text) });
         turn.poll_again = true;
         self.handle.update(|calls| calls.finish(Phase::FatalError(failure)));
     }
 
-    /// Tells the Sender what to do with the records, and cancels a request that adds partitions or offsets if the abort does not have to
-    /// wait for it.
+    /// Tells the Sender what to do with the records, and cancels a request that adds partitions or
+    /// offsets if the abort does not have to wait for it.
     fn follow_phase(&mut self, phase: &Phase, turn: &mut ProducerTurn<'_>) {
         let handling = match phase {
             Phase::Preparing | Phase::Committing => RecordHandling::Flush,
-            Phase::Aborting | Phase::AbortableError(_) | Phase::FatalError(_) => RecordHandling::Discard,
+            Phase::Aborting | Phase::AbortableError(_) | Phase::FatalError(_) => {
+                RecordHandling::Discard
+            }
             _ => RecordHandling::Send,
         };
-        turn.poll_again |= std::mem::replace(&mut turn.state.transaction.handling, handling) != handling;
-        // Below TV2, an in-flight request that adds partitions or offsets could reopen the transaction after it has ended.
+        turn.poll_again |=
+            std::mem::replace(&mut turn.state.transaction.handling, handling) != handling;
+        // Below TV2, an in-flight request that adds partitions or offsets could reopen the
+        // transaction after it has ended.
         let is_obsolete = |(token, request): &mut (RequestToken, TxnRequest)| {
             handling == RecordHandling::Discard
                 && request.is_addition()
@@ -139,13 +151,16 @@ impl TransactionManager {
 
     /// Stops the Sender between two transactions, if the next one needs a new epoch.
     fn check_epoch(&self, turn: &mut ProducerTurn<'_>) {
-        // Below TV2, consecutive transactions share a producer epoch, so a broker cannot tell which of them a request belongs to. Suppose
-        // that the EndTxn of one transaction is delayed, and its retry succeeds. If the first copy arrives in the middle of the next
-        // transaction, the coordinator commits half of that one. A delayed batch can join the wrong transaction in the same way.
+        // Below TV2, consecutive transactions share a producer epoch, so a broker cannot tell which
+        // of them a request belongs to. Suppose that the EndTxn of one transaction is delayed, and
+        // its retry succeeds. If the first copy arrives in the middle of the next transaction, the
+        // coordinator commits half of that one. A delayed batch can join the wrong transaction in
+        // the same way.
         //
-        // So every event that may leave a request on its way sets `needs_new_epoch`. Raising the epoch aborts an open transaction, so it
-        // waits until this one has ended. Clearing the identity then stops the Sender, and makes `next_request` send InitProducerId. With
-        // TV2, the response to EndTxn already brings a new epoch.
+        // So every event that may leave a request on its way sets `needs_new_epoch`. Raising the
+        // epoch aborts an open transaction, so it waits until this one has ended. Clearing the
+        // identity then stops the Sender, and makes `next_request` send InitProducerId. With TV2,
+        // the response to EndTxn already brings a new epoch.
         let ProducerState { transaction, settings, .. } = &*turn.state;
         let is_due = transaction.needs_new_epoch
             || turn.now >= self.renew_at
@@ -177,8 +192,8 @@ impl TransactionManager {
                 return Some(TxnRequest::End { commits: *phase == Phase::Committing });
             }
             Phase::Committing | Phase::Aborting => self.end_transaction(false, turn),
-            // Abort now, without waiting for the application, which may be busy for a long time. Below transaction version 2, the
-            // coordinator's own abort would fence this producer.
+            // Abort now, without waiting for the application, which may be busy for a long time.
+            // Below transaction version 2, the coordinator's own abort would fence this producer.
             Phase::AbortableError(_) if turn.state.is_transaction_overdue(turn.now) => {
                 return Some(TxnRequest::End { commits: false });
             }
@@ -210,8 +225,9 @@ impl TransactionManager {
         }
         let offsets = Arc::clone(self.handle.lock().offsets.front()?);
         match state.settings.is_v2 {
-            // Send the offsets after the records. If two brokers add partitions to the transaction concurrently, Kafka's coordinator
-            // rejects one of them, and that broker then waits for 20 ms.
+            // Send the offsets after the records. If two brokers add partitions to the transaction
+            // concurrently, Kafka's coordinator rejects one of them, and that broker then waits for
+            // 20 ms.
             true if has_records && transaction.handling == RecordHandling::Flush => None,
             false if !transaction.groups.contains(&offsets.group_id) => {
                 Some(TxnRequest::AddOffsets(Arc::clone(&offsets.group_id)))
@@ -220,7 +236,8 @@ impl TransactionManager {
         }
     }
 
-    /// Submits one attempt. The client never hedges or repeats it: a second copy could fence this producer or end its next transaction.
+    /// Submits one attempt. The client never hedges or repeats it: a second copy could fence this
+    /// producer or end its next transaction.
     fn submit(&mut self, request: TxnRequest, turn: &mut ProducerTurn<'_>) {
         let ProducerState { transaction, settings, .. } = &mut *turn.state;
         if request.is_addition() {
@@ -229,12 +246,19 @@ impl TransactionManager {
         if matches!(request, TxnRequest::End { .. }) {
             transaction.ending_at = Some(turn.now);
         }
-        let unsent = UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
+        let unsent =
+            UnsentRequest::new(request.build(settings, self.identity), Instant::FAR_FUTURE);
         let unsent = UnsentRequest { lane: Lane::Transaction, ..unsent };
-        self.request = Some((turn.client.submit(request.target(settings), unsent, turn.now), request));
+        self.request =
+            Some((turn.client.submit(request.target(settings), unsent, turn.now), request));
     }
 
-    fn handle_success(&mut self, request: TxnRequest, response: &TxnResponse, turn: &mut ProducerTurn<'_>) {
+    fn handle_success(
+        &mut self,
+        request: TxnRequest,
+        response: &TxnResponse,
+        turn: &mut ProducerTurn<'_>,
+    ) {
         (self.failed, self.renew_at) = (FailedAttempts::default(), turn.now + RENEWAL_INTERVAL);
         let is_first = self.identity.is_none();
         if let Some(identity) = response.identity {
@@ -246,7 +270,8 @@ impl TransactionManager {
         match request {
             TxnRequest::InitProducerId { .. } => {
                 settings.is_v2 = self.features.has_v2();
-                // With TV2, new partitions need no request. Below TV2, the Sender lists them again if they still have to be added.
+                // With TV2, new partitions need no request. Below TV2, the Sender lists them again
+                // if they still have to be added.
                 transaction.new_partitions.clear();
                 if is_first {
                     transaction.started_at = response.prepared.map(|_| turn.now);
@@ -282,7 +307,8 @@ impl TransactionManager {
         for of_group in self.accepted_offsets.drain(..).filter(|_| is_committed) {
             (of_group.on_commit)(&of_group.offsets);
         }
-        let TransactionProgress { needs_new_epoch, held_until, started_at, .. } = turn.state.transaction;
+        let TransactionProgress { needs_new_epoch, held_until, started_at, .. } =
+            turn.state.transaction;
         let timeout = turn.state.settings.timeout;
         if is_committed && let Some(started_at) = started_at {
             self.handle.lock().last_end =
@@ -296,7 +322,8 @@ impl TransactionManager {
         // An abort also waits for the new epoch, so that it reports a fenced producer.
         if is_committed || turn.state.identity().is_some() {
             self.handle.update(|calls| {
-                // After an abort at the timeout, the error stays until the application has aborted too.
+                // After an abort at the timeout, the error stays until the application has aborted
+                // too.
                 if is_committed || !matches!(calls.phase, Phase::AbortableError(_)) {
                     calls.finish(Phase::Ready);
                 }
@@ -304,13 +331,21 @@ impl TransactionManager {
         }
     }
 
-    fn handle_error(&mut self, request: TxnRequest, response: TxnResponse, turn: &mut ProducerTurn<'_>) {
+    fn handle_error(
+        &mut self,
+        request: TxnRequest,
+        response: TxnResponse,
+        turn: &mut ProducerTurn<'_>,
+    ) {
         let (ProducerState { transaction, settings, .. }, code) = (&*turn.state, response.code);
-        // If no partition or group was added successfully, the coordinator may have nothing to abort.
+        // If no partition or group was added successfully, the coordinator may have nothing to
+        // abort.
         let may_be_empty =
             !settings.is_v2 && transaction.partitions.is_empty() && transaction.groups.is_empty();
-        // Only an id without an open transaction expires. InitProducerId then gets a new producer id, or is fenced by a successor.
-        let has_expired = settings.survives_id_expiry && code == ErrorCode::INVALID_PRODUCER_ID_MAPPING;
+        // Only an id without an open transaction expires. InitProducerId then gets a new producer
+        // id, or is fenced by a successor.
+        let has_expired =
+            settings.survives_id_expiry && code == ErrorCode::INVALID_PRODUCER_ID_MAPPING;
         if (has_expired || (may_be_empty && code == ErrorCode::INVALID_TXN_STATE))
             && matches!(request, TxnRequest::End { commits: false })
         {
@@ -320,28 +355,37 @@ impl TransactionManager {
         let failure = request.failure(response, settings);
         let lacks_rights = matches!(
             code,
-            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+                | ErrorCode::CLUSTER_AUTHORIZATION_FAILED
         );
         match request.effect_of(code, turn.state) {
             ErrorEffect::Retry => {
                 turn.client.note_coordinator_error(&request.target(settings), code);
-                let is_busy =
-                    code == ErrorCode::CONCURRENT_TRANSACTIONS && self.failed.count < CONCURRENT_RETRIES;
+                let is_busy = code == ErrorCode::CONCURRENT_TRANSACTIONS
+                    && self.failed.count < CONCURRENT_RETRIES;
                 self.retry(is_busy.then_some(CONCURRENT_BACKOFF), failure.text, turn);
             }
-            // A refusal says only that this attempt has not committed (behaviour transaction_errors_11). Suppose that the coordinator has
-            // written the commit, but its response was lost. The retry can reach a former coordinator, or a successor whose log has lost
-            // that commit. Neither knows the transaction, so both answer INVALID_TXN_STATE, exactly as for one that has timed out. If we
-            // reported an abort, the application would send its records again, and they would be written twice.
+            // A refusal says only that this attempt has not committed (behaviour
+            // transaction_errors_11). Suppose that the coordinator has written the commit, but its
+            // response was lost. The retry can reach a former coordinator, or a successor whose log
+            // has lost that commit. Neither knows the transaction, so both answer
+            // INVALID_TXN_STATE, exactly as for one that has timed out. If we reported an abort,
+            // the application would send its records again, and they would be written twice.
             ErrorEffect::Abortable | ErrorEffect::Fatal if self.failed.may_have_committed => {
-                let text = format!("an earlier attempt may have committed the transaction, but its retry was refused: {failure}").into();
+                let text = format!(
+                    "an earlier attempt may have committed the transaction, but its retry was \
+                    refused: {failure}"
+                )
+                .into();
                 self.fail_producer(TransactionFailure { text, ..failure }, turn);
             }
             ErrorEffect::Abortable => self.fail_transaction(failure, turn),
-            ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => self.handle.update(|calls| {
-                calls.set_result(Err(TransactionError::NotAuthorized(failure)));
-                calls.phase = Phase::Uninitialized;
-            }),
+            ErrorEffect::Fatal if lacks_rights && self.identity.is_none() => {
+                self.handle.update(|calls| {
+                    calls.set_result(Err(TransactionError::NotAuthorized(failure)));
+                    calls.phase = Phase::Uninitialized;
+                })
+            }
             ErrorEffect::Fatal => self.fail_producer(failure, turn),
         }
     }
@@ -361,7 +405,8 @@ impl TransactionManager {
                 None
             }
             _ => {
-                // The broker may still read the request, so get a new epoch, which keeps it from affecting the next transaction.
+                // The broker may still read the request, so get a new epoch, which keeps it from
+                // affecting the next transaction.
                 turn.state.transaction.needs_new_epoch = true;
                 if let Some(node) = completion.node {
                     turn.client.network.close(
@@ -403,7 +448,10 @@ impl TransactionManager {
         let Some((token, request)) = &self.request else { return last_error };
         let cause = turn.client.wait_reason(*token, turn.now).or(last_error);
         let target = request.target(&turn.state.settings);
-        Some(format!("waiting for {target}: {}", cause.as_deref().unwrap_or("it is not available")).into())
+        Some(
+            format!("waiting for {target}: {}", cause.as_deref().unwrap_or("it is not available"))
+                .into(),
+        )
     }
 
     /// Ends the application's wait after max.block.ms. Returns the deadline.
@@ -414,8 +462,10 @@ impl TransactionManager {
             None => Instant::FAR_FUTURE,
         };
         if turn.now >= deadline {
-            let records =
-                || format!("{} records are not acknowledged", self.accumulator.incomplete_records()).into();
+            let records = || {
+                format!("{} records are not acknowledged", self.accumulator.incomplete_records())
+                    .into()
+            };
             let cause = self.wait_reason(turn).unwrap_or_else(records);
             self.interrupt_call(|unfinished| {
                 // The application may have begun or repeated a call meanwhile.
@@ -467,7 +517,8 @@ impl RequestManager<ProducerState> for TransactionManager {
     }
 
     fn handle_completion(&mut self, completion: Completion, turn: &mut ProducerTurn<'_>) {
-        let Some((_, request)) = self.request.take_if(|(token, _)| *token == completion.token) else {
+        let Some((_, request)) = self.request.take_if(|(token, _)| *token == completion.token)
+        else {
             return;
         };
         let is_sent_commit =
@@ -531,7 +582,8 @@ struct TransactionFeatures {
 
 impl TransactionFeatures {
     fn update(&mut self, node: NodeId, versions: &NodeApiVersions) {
-        self.finalized = self.finalized.max(Some(versions.finalized_feature("transaction.version")));
+        self.finalized =
+            self.finalized.max(Some(versions.finalized_feature("transaction.version")));
         let has = |api, version| versions.versions(api).is_some_and(|range| range.max >= version);
         // A bootstrap address is not connected again, so its entry would never be updated.
         if node >= 0 {
@@ -546,7 +598,8 @@ impl TransactionFeatures {
             && self.brokers.values().all(|broker| broker.has_v2)
     }
 
-    /// Whether all leaders refuse a batch that is not part of an open transaction (Kafka 3.6 and later).
+    /// Whether all leaders refuse a batch that is not part of an open transaction (Kafka 3.6 and
+    /// later).
     fn verifies_partitions(&self) -> bool {
         self.brokers.values().all(|broker| broker.verifies_partitions)
     }

@@ -1,7 +1,8 @@
 //! [`MarkerWatch`]: holds the first batches of a TV2 transaction until the previous one is complete.
 //!
-//! The coordinator answers EndTxn before it writes the markers. If a batch arrives in between, Kafka's leader cannot add its partition,
-//! and sleeps for add.partitions.to.txn.retry.backoff.ms (20 ms). The markers usually take much less, so asking is faster.
+//! The coordinator answers EndTxn before it writes the markers. If a batch arrives in between,
+//! Kafka's leader cannot add its partition, and sleeps for add.partitions.to.txn.retry.backoff.ms
+//! (20 ms). The markers usually take much less, so asking is faster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +19,12 @@ use crate::time::Instant;
 /// The pause between two requests after [`QUICK_REPEATS`].
 const ASK_INTERVAL: Duration = Duration::from_millis(1);
 
-/// How often the request is repeated without a pause. A timer needs up to 2 ms for the shortest pause, and markers often need less.
+/// How often the request is repeated without a pause. A timer needs up to 2 ms for the shortest
+/// pause, and markers often need less.
 const QUICK_REPEATS: u32 = 16;
 
-/// Asks for the state of the previous transaction while records are held. It only saves time: any error releases the records.
+/// Asks for the state of the previous transaction while records are held. It only saves time: any
+/// error releases the records.
 #[derive(Debug)]
 pub(in crate::producer) struct MarkerWatch {
     accumulator: Arc<RecordAccumulator>,
@@ -50,8 +53,10 @@ impl RequestManager<ProducerState> for MarkerWatch {
         if self.accumulator.incomplete_batches() > 0 {
             let id = Arc::clone(&turn.state.settings.transactional_id);
             let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_string()] };
-            let request =
-                UnsentRequest { lane: Lane::Transaction, ..UnsentRequest::new(request, held_until) };
+            let request = UnsentRequest {
+                lane: Lane::Transaction,
+                ..UnsentRequest::new(request, held_until)
+            };
             let coordinator = CoordinatorKey { coordinator_type: CoordinatorType::Transaction, id };
             turn.client.submit(Target::Coordinator(coordinator), request, turn.now);
             self.ask_at = Instant::FAR_FUTURE;
@@ -63,7 +68,8 @@ impl RequestManager<ProducerState> for MarkerWatch {
         let response = turn.client.decode::<DescribeTransactionsRequest>(&completion, turn.now);
         let mut states = response.iter().flat_map(|response| &response.transaction_states);
         if states.any(|described| described.transaction_state.starts_with("Prepare")) {
-            self.ask_at = if self.repeats < QUICK_REPEATS { turn.now } else { turn.now + ASK_INTERVAL };
+            self.ask_at =
+                if self.repeats < QUICK_REPEATS { turn.now } else { turn.now + ASK_INTERVAL };
             self.repeats += 1;
         } else {
             (self.ask_at, turn.state.transaction.held_until) = (turn.now, turn.now);

@@ -1,4 +1,5 @@
-//! The requests of a transactional producer to its coordinators, and what their error codes lead to (KIP-1050).
+//! The requests of a transactional producer to its coordinators, and what their error codes lead to
+//! (KIP-1050).
 
 use std::fmt;
 use std::sync::Arc;
@@ -91,27 +92,34 @@ impl TxnRequest {
         settings: &TransactionSettings,
         identity: Option<ProducerIdentity>,
     ) -> SharedRequest {
-        let ProducerIdentity { id: producer_id, epoch: producer_epoch } = identity.unwrap_or(NO_IDENTITY);
+        let ProducerIdentity { id: producer_id, epoch: producer_epoch } =
+            identity.unwrap_or(NO_IDENTITY);
         let transactional_id = settings.transactional_id.to_string();
-        let (min, max) = if settings.is_v2 { (FIRST_OF_TV2, i16::MAX) } else { (0, FIRST_OF_TV2 - 1) };
+        let (min, max) =
+            if settings.is_v2 { (FIRST_OF_TV2, i16::MAX) } else { (0, FIRST_OF_TV2 - 1) };
         match self {
             Self::InitProducerId { keeps_prepared } => {
                 let request = InitProducerIdRequest {
                     transactional_id: Some(transactional_id),
-                    transaction_timeout_ms: i32::try_from(settings.timeout.as_millis()).unwrap_or(i32::MAX),
+                    transaction_timeout_ms: i32::try_from(settings.timeout.as_millis())
+                        .unwrap_or(i32::MAX),
                     producer_id,
                     producer_epoch,
                     enable2_pc: settings.has_two_phases,
                     keep_prepared_txn: *keeps_prepared,
                 };
-                let min = if settings.has_two_phases { INIT_WITH_TWO_PHASES } else { INIT_WITH_EPOCH };
+                let min =
+                    if settings.has_two_phases { INIT_WITH_TWO_PHASES } else { INIT_WITH_EPOCH };
                 Versioned::new(request).at_least(min).into()
             }
             Self::AddPartitions(partitions) => {
                 let topics = partitions.chunk_by(|a, b| a.0.topic == b.0.topic).map(|of_topic| {
                     AddPartitionsToTxnTopic {
                         name: of_topic[0].0.topic.to_string(),
-                        partitions: of_topic.iter().map(|(partition, _)| partition.partition).collect(),
+                        partitions: of_topic
+                            .iter()
+                            .map(|(partition, _)| partition.partition)
+                            .collect(),
                     }
                 });
                 let request = AddPartitionsToTxnRequest {
@@ -134,7 +142,8 @@ impl TxnRequest {
                 .into()
             }
             Self::CommitOffsets(of_group) => {
-                let topics = of_group.offsets.chunk_by(|a, b| a.partition.topic == b.partition.topic);
+                let topics =
+                    of_group.offsets.chunk_by(|a, b| a.partition.topic == b.partition.topic);
                 let request = TxnOffsetCommitRequest {
                     transactional_id,
                     group_id: of_group.group_id.to_string(),
@@ -150,8 +159,12 @@ impl TxnRequest {
                 Versioned::new(request).at_least(min.max(OFFSETS_WITH_MEMBER)).at_most(max).into()
             }
             Self::End { commits } => {
-                let request =
-                    EndTxnRequest { transactional_id, producer_id, producer_epoch, committed: *commits };
+                let request = EndTxnRequest {
+                    transactional_id,
+                    producer_id,
+                    producer_epoch,
+                    committed: *commits,
+                };
                 Versioned::new(request).at_least(min).at_most(max).into()
             }
         }
@@ -164,9 +177,10 @@ impl TxnRequest {
         now: Instant,
     ) -> Result<TxnResponse, RequestFailure> {
         if let Err(RequestFailure::NoCoordinator { code, .. }) = completion.result {
-            // An earlier attempt may have ended the transaction. The error of a lookup says nothing about that.
-            let is_open =
-                matches!(self, Self::End { .. }) && code != ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+            // An earlier attempt may have ended the transaction. The error of a lookup says nothing
+            // about that.
+            let is_open = matches!(self, Self::End { .. })
+                && code != ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
             return Ok(TxnResponse::of_code(if is_open {
                 ErrorCode::COORDINATOR_NOT_AVAILABLE
             } else {
@@ -182,7 +196,10 @@ impl TxnRequest {
                         id: response.producer_id,
                         epoch: response.producer_epoch,
                     }),
-                    prepared: identity(response.ongoing_txn_producer_id, response.ongoing_txn_producer_epoch),
+                    prepared: identity(
+                        response.ongoing_txn_producer_id,
+                        response.ongoing_txn_producer_epoch,
+                    ),
                     ..TxnResponse::of_code(response.error_code)
                 }
             }
@@ -190,9 +207,9 @@ impl TxnRequest {
                 &client.decode::<AddPartitionsToTxnRequest>(completion, now)?,
                 partitions.len(),
             ),
-            Self::AddOffsets(_) => {
-                TxnResponse::of_code(client.decode::<AddOffsetsToTxnRequest>(completion, now)?.error_code)
-            }
+            Self::AddOffsets(_) => TxnResponse::of_code(
+                client.decode::<AddOffsetsToTxnRequest>(completion, now)?.error_code,
+            ),
             Self::CommitOffsets(of_group) => TxnResponse::of_offsets(
                 &client.decode::<TxnOffsetCommitRequest>(completion, now)?,
                 &of_group.offsets,
@@ -205,16 +222,19 @@ impl TxnRequest {
         })
     }
 
-    /// Whether this error counts only after a lookup has confirmed that its broker is still the coordinator (behaviour
-    /// transaction_errors_09).
+    /// Whether this error counts only after a lookup has confirmed that its broker is still the
+    /// coordinator (behaviour transaction_errors_09).
     ///
-    /// With TV2, the leaders add the partitions to the transaction, so EndTxn is its first request to the coordinator. That can reach a
-    /// broker that was replaced and does not know it yet. Such a broker cannot write, but it returns these errors from its memory, where
-    /// the transaction has never begun. Java's producer believes it and fails permanently.
+    /// With TV2, the leaders add the partitions to the transaction, so EndTxn is its first request
+    /// to the coordinator. That can reach a broker that was replaced and does not know it yet. Such
+    /// a broker cannot write, but it returns these errors from its memory, where the transaction
+    /// has never begun. Java's producer believes it and fails permanently.
     ///
-    /// The lookup can be outdated too, and lead from the real coordinator to a former one. With TV2 that is harmless: each transaction
-    /// has an epoch of its own, so a broker reports success only if it has ended this very transaction. Below TV2, a former coordinator
-    /// would take the request for a repetition of the previous commit, and report success for an aborted transaction.
+    /// The lookup can be outdated too, and lead from the real coordinator to a former one. With TV2
+    /// that is harmless: each transaction has an epoch of its own, so a broker reports success only
+    /// if it has ended this very transaction. Below TV2, a former coordinator would take the
+    /// request for a repetition of the previous commit, and report success for an aborted
+    /// transaction.
     pub(super) fn needs_confirmed_coordinator(
         &self,
         code: ErrorCode,
@@ -233,12 +253,15 @@ impl TxnRequest {
     pub(super) fn effect_of(&self, code: ErrorCode, state: &ProducerState) -> ErrorEffect {
         let settings = &state.settings;
 
-        // An abortable error tells the application that nothing was committed, so that it can safely send the records again. For EndTxn, we
-        // may say that only if the error proves it. After UNKNOWN_SERVER_ERROR, for example, the coordinator may already have written the
-        // commit to its log, so we ask again. If the outcome can no longer be found out, the error is fatal. Before EndTxn nothing can be
-        // committed, so an unexpected error for an addition is abortable.
+        // An abortable error tells the application that nothing was committed, so that it can
+        // safely send the records again. For EndTxn, we may say that only if the error proves it.
+        // After UNKNOWN_SERVER_ERROR, for example, the coordinator may already have written the
+        // commit to its log, so we ask again. If the outcome can no longer be found out, the error
+        // is fatal. Before EndTxn nothing can be committed, so an unexpected error for an addition
+        // is abortable.
         match (self, code) {
-            // The consumer has read these topics, so one was probably deleted. A retry by name could reach a new topic with the same name.
+            // The consumer has read these topics, so one was probably deleted. A retry by name
+            // could reach a new topic with the same name.
             (
                 Self::CommitOffsets(of_group),
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::UNKNOWN_TOPIC_ID,
@@ -249,7 +272,8 @@ impl TxnRequest {
             _ if is_always_fatal(code, settings) => ErrorEffect::Fatal,
             // The coordinator no longer knows whether an earlier attempt has committed.
             (Self::End { .. }, ErrorCode::INVALID_PRODUCER_ID_MAPPING) => ErrorEffect::Fatal,
-            // Others may rely on the commit of a prepared transaction, so the client must not abort it. A new producer can complete it.
+            // Others may rely on the commit of a prepared transaction, so the client must not abort
+            // it. A new producer can complete it.
             (
                 Self::End { commits: true },
                 ErrorCode::INVALID_TXN_STATE
@@ -260,8 +284,13 @@ impl TxnRequest {
                 ErrorEffect::Abortable
             }
             (Self::InitProducerId { .. }, _)
-            | (_, ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE) => ErrorEffect::Fatal,
-            (Self::End { commits }, ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::UNKNOWN_PRODUCER_ID) => {
+            | (_, ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE) => {
+                ErrorEffect::Fatal
+            }
+            (
+                Self::End { commits },
+                ErrorCode::TRANSACTION_ABORTABLE | ErrorCode::UNKNOWN_PRODUCER_ID,
+            ) => {
                 if *commits {
                     ErrorEffect::Abortable
                 } else {
@@ -281,9 +310,9 @@ impl TxnRequest {
         settings: &TransactionSettings,
     ) -> TransactionFailure {
         let code = response.code;
-        let partition = response
-            .partition
-            .filter(|_| code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code.is_invalid_metadata());
+        let partition = response.partition.filter(|_| {
+            code == ErrorCode::TOPIC_AUTHORIZATION_FAILED || code.is_invalid_metadata()
+        });
         let subject = match (&partition, self) {
             (Some(partition), _) => partition.to_string(),
             (None, Self::AddOffsets(group)) => format!("group `{group}`"),
@@ -292,18 +321,21 @@ impl TxnRequest {
         };
         let explanation = match code {
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH => {
-                "a newer producer has the same `transactional.id`, or the coordinator aborted a transaction \
-                 after `transaction.timeout.ms`, or the network delayed a request from this producer's \
-                 initialization"
+                "a newer producer has the same `transactional.id`, or the coordinator aborted a \
+                 transaction after `transaction.timeout.ms`, or the network delayed a request \
+                 from this producer's initialization"
             }
             ErrorCode::INVALID_TXN_STATE if matches!(self, Self::End { commits: true }) => {
-                "the transaction timed out (`transaction.timeout.ms`), or the coordinator aborted it for a newer producer"
+                "the transaction timed out (`transaction.timeout.ms`), or the coordinator aborted \
+                 it for a newer producer"
             }
             ErrorCode::CONCURRENT_TRANSACTIONS => {
-                "the previous transaction has not ended; `milena transactions describe` shows its partitions"
+                "the previous transaction has not ended; `milena transactions describe` shows its \
+                 partitions"
             }
             ErrorCode::INVALID_TRANSACTION_TIMEOUT => {
-                "`transaction.timeout.ms` must be from 1 to the brokers' `transaction.max.timeout.ms`"
+                "`transaction.timeout.ms` must be from 1 to the brokers' \
+                 `transaction.max.timeout.ms`"
             }
             ErrorCode::UNSUPPORTED_VERSION if settings.has_two_phases => {
                 "the cluster does not support `transaction.two.phase.commit.enable`"
@@ -311,7 +343,9 @@ impl TxnRequest {
             ErrorCode::UNSUPPORTED_VERSION | ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT => {
                 "the cluster does not support producers with a `transactional.id`"
             }
-            _ if is_stale_membership(code) => "the offset commit failed, because the group has rebalanced",
+            _ if is_stale_membership(code) => {
+                "the offset commit failed, because the group has rebalanced"
+            }
             _ => code.message(),
         };
         TransactionFailure {
@@ -322,10 +356,14 @@ impl TxnRequest {
 }
 
 /// The failure of a request for which the broker has no suitable version.
-pub(super) fn unsupported(cause: &RequestFailure, settings: &TransactionSettings) -> TransactionFailure {
+pub(super) fn unsupported(
+    cause: &RequestFailure,
+    settings: &TransactionSettings,
+) -> TransactionFailure {
     let need = match settings.has_two_phases {
         true => {
-            "`transaction.two.phase.commit.enable` needs brokers with KIP-939, which Kafka 4.4 has not released"
+            "`transaction.two.phase.commit.enable` needs brokers with KIP-939, which Kafka 4.4 \
+             has not released"
         }
         false => "`transactional.id` needs Kafka 2.5 or later",
     };
@@ -360,11 +398,15 @@ impl TxnResponse {
 
     fn of_offsets(response: &TxnOffsetCommitResponse, sent: &[ConsumedOffset]) -> Self {
         let results = response.topics.iter().flat_map(|topic| {
-            let needs_name =
-                topic.name.is_empty() && topic.partitions.iter().any(|result| !result.error_code.is_ok());
-            let by_id = needs_name.then(|| sent.iter().find(|consumed| consumed.topic_id == topic.topic_id));
+            let needs_name = topic.name.is_empty()
+                && topic.partitions.iter().any(|result| !result.error_code.is_ok());
+            let by_id = needs_name
+                .then(|| sent.iter().find(|consumed| consumed.topic_id == topic.topic_id));
             let name = by_id.flatten().map_or(&*topic.name, |consumed| &consumed.partition.topic);
-            topic.partitions.iter().map(move |result| (name, result.partition_index, result.error_code))
+            topic
+                .partitions
+                .iter()
+                .map(move |result| (name, result.partition_index, result.error_code))
         });
         Self::of_partitions(results, sent.len())
     }
@@ -375,9 +417,9 @@ impl TxnResponse {
         expected: usize,
     ) -> Self {
         let errors = results.clone().filter(|(.., code)| !code.is_ok());
-        match errors
-            .min_by_key(|(.., code)| (*code == ErrorCode::OPERATION_NOT_ATTEMPTED, code.is_retriable()))
-        {
+        match errors.min_by_key(|(.., code)| {
+            (*code == ErrorCode::OPERATION_NOT_ATTEMPTED, code.is_retriable())
+        }) {
             Some((topic, index, code)) => {
                 Self { partition: Some(TopicPartition::new(topic, index)), ..Self::of_code(code) }
             }
@@ -404,7 +446,8 @@ pub struct ConsumedOffset {
 
 type CommitCallback = Box<dyn Fn(&[ConsumedOffset]) + Send + Sync>;
 
-/// The offsets that a transaction commits for a group, with the membership under which their records were consumed (KIP-447).
+/// The offsets that a transaction commits for a group, with the membership under which their
+/// records were consumed (KIP-447).
 pub struct TransactionOffsets {
     /// The group.
     pub group_id: Arc<str>,
@@ -416,29 +459,38 @@ pub struct TransactionOffsets {
     pub instance_id: Option<String>,
     /// The offsets, sorted by partition.
     pub offsets: Vec<ConsumedOffset>,
-    /// The driver calls this when the transaction is committed, before the application gets the result.
+    /// The driver calls this when the transaction is committed, before the application gets the
+    /// result.
     pub on_commit: CommitCallback,
     /// The metadata of the consumer. It shows if a topic is recreated while its offsets wait.
     pub consumer_metadata: Option<MetadataHandle>,
 }
 
 impl TransactionOffsets {
-    /// The failure for an offset of a topic that was deleted and recreated (behaviour transactions_81).
+    /// The failure for an offset of a topic that was deleted and recreated (behaviour
+    /// transactions_81).
     ///
-    /// Without TV2, and on older brokers, the request has only the topic's name. The offset would skip records of the new topic.
+    /// Without TV2, and on older brokers, the request has only the topic's name. The offset would
+    /// skip records of the new topic.
     pub(crate) fn recreation_failure(&self) -> Option<TransactionFailure> {
-        let cluster = self.consumer_metadata.as_ref().map(|metadata| Arc::clone(&metadata.view().cluster));
+        let cluster =
+            self.consumer_metadata.as_ref().map(|metadata| Arc::clone(&metadata.view().cluster));
         let mixed = TopicIds::ambiguous(
             self.offsets.iter().map(|consumed| (&consumed.partition.topic, consumed.topic_id)),
         );
         let ConsumedOffset { partition, .. } = self.offsets.iter().find(|consumed| {
-            let current = cluster.as_ref().and_then(|cluster| cluster.topic_id(&consumed.partition.topic));
+            let current =
+                cluster.as_ref().and_then(|cluster| cluster.topic_id(&consumed.partition.topic));
             let is_former = !consumed.topic_id.is_zero()
                 && current.is_some_and(|id| !id.is_zero() && id != consumed.topic_id);
             is_former || mixed.contains(&consumed.partition.topic)
         })?;
-        let text = format!("the offset commit failed, because the topic of {partition} was recreated");
-        Some(TransactionFailure { partition: Some(partition.clone()), ..TransactionFailure::temporary(text) })
+        let text =
+            format!("the offset commit failed, because the topic of {partition} was recreated");
+        Some(TransactionFailure {
+            partition: Some(partition.clone()),
+            ..TransactionFailure::temporary(text)
+        })
     }
 }
 
@@ -455,7 +507,8 @@ mod tests {
     #[test]
     fn worst_result_of_a_partition_decides() {
         let (ok, skipped) = (ErrorCode::NONE, ErrorCode::OPERATION_NOT_ATTEMPTED);
-        let (busy, denied) = (ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        let (busy, denied) =
+            (ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
         for (codes, expected) in [
             (&[ok, ok][..], (ok, None)),
             (&[ok], (ErrorCode::UNKNOWN_SERVER_ERROR, None)),

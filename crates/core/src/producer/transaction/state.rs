@@ -89,8 +89,8 @@ pub(super) struct UnfinishedCall {
     result: Option<Result<(), TransactionError>>,
 }
 
-/// How a transaction has ended, in relation to `timeout`, its transaction.timeout.ms. Like the coordinator, the client counts from the
-/// transaction's first request.
+/// How a transaction has ended, in relation to `timeout`, its transaction.timeout.ms. Like the
+/// coordinator, the client counts from the transaction's first request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum TransactionEnd {
     Committed {
@@ -114,15 +114,18 @@ pub(super) struct TransactionCalls {
     is_abandoned: bool,
     /// Why that commit has failed. The application gets it after the abort.
     pub(super) unreported: Option<TransactionFailure>,
-    /// The end of the last transaction that has begun. None if it is still open, has sent no request, or was aborted before its timeout.
+    /// The end of the last transaction that has begun. None if it is still open, has sent no
+    /// request, or was aborted before its timeout.
     pub(super) last_end: Option<TransactionEnd>,
 }
 
 impl TransactionCalls {
-    /// Refuses other calls while the application does not know the result of a commit or an abort (behaviour transactions_09).
+    /// Refuses other calls while the application does not know the result of a commit or an abort
+    /// (behaviour transactions_09).
     fn check_no_end_is_unfinished(&self, call: &'static str) -> Result<(), TransactionError> {
-        // A timeout ends only the application's wait, while the driver keeps committing. If we accepted an abort now, the application would
-        // believe that its records are gone, and send them again, although the coordinator may have committed them. So it has to repeat the
+        // A timeout ends only the application's wait, while the driver keeps committing. If we
+        // accepted an abort now, the application would believe that its records are gone, and send
+        // them again, although the coordinator may have committed them. So it has to repeat the
         // same call until it learns the outcome.
         match self.unfinished_call() {
             Some(TransactionCall::Commit) => Err(TransactionPhase::Committing.refusal(call)),
@@ -137,7 +140,8 @@ impl TransactionCalls {
         if self.phase != TransactionPhase::Ready {
             return Err(self.phase.refusal(call));
         }
-        (self.phase, self.unfinished, self.last_end) = (TransactionPhase::InTransaction, None, None);
+        (self.phase, self.unfinished, self.last_end) =
+            (TransactionPhase::InTransaction, None, None);
         Ok(())
     }
 
@@ -151,19 +155,25 @@ impl TransactionCalls {
         }
         self.check_no_end_is_unfinished(call.name())?;
         self.phase = match (call, &self.phase) {
-            (Call::Init { keeps_prepared }, Phase::Uninitialized) => Phase::Initializing { keeps_prepared },
+            (Call::Init { keeps_prepared }, Phase::Uninitialized) => {
+                Phase::Initializing { keeps_prepared }
+            }
             (Call::SendOffsets, Phase::InTransaction) => Phase::InTransaction,
             (Call::Commit, failed @ Phase::AbortableError(_)) => failed.clone(),
             (Call::Prepare, Phase::InTransaction) => Phase::Preparing,
             (Call::Commit, Phase::InTransaction | Phase::Prepared(_)) => Phase::Committing,
             (
                 Call::Abort,
-                Phase::InTransaction | Phase::Preparing | Phase::Prepared(_) | Phase::AbortableError(_),
+                Phase::InTransaction
+                | Phase::Preparing
+                | Phase::Prepared(_)
+                | Phase::AbortableError(_),
             ) => Phase::Aborting,
             (_, phase) => return Err(phase.refusal(call.name())),
         };
         self.is_abandoned = false;
-        self.unfinished = Some(UnfinishedCall { call, deadline: None, interruption: None, result: None });
+        self.unfinished =
+            Some(UnfinishedCall { call, deadline: None, interruption: None, result: None });
         Ok(())
     }
 
@@ -178,7 +188,8 @@ impl TransactionCalls {
         true
     }
 
-    /// Aborts the transaction, now or when its commit has failed. Returns whether the abort has begun.
+    /// Aborts the transaction, now or when its commit has failed. Returns whether the abort has
+    /// begun.
     pub(super) fn abandon(&mut self) -> bool {
         let mut failed_commit = None;
         match &self.phase {
@@ -235,7 +246,8 @@ impl TransactionCalls {
         use TransactionPhase::{AbortableError, Committing, InTransaction, Preparing};
         match self.phase {
             InTransaction | Preparing => self.finish(AbortableError(failure)),
-            // A commit returns only when all its records have their results (behaviour transactions_05).
+            // A commit returns only when all its records have their results (behaviour
+            // transactions_05).
             Committing => {
                 self.phase = AbortableError(failure);
                 if self.is_abandoned {

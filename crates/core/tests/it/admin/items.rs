@@ -12,19 +12,21 @@ use milena_core::cluster::TopicPartition;
 use milena_core::error::Error;
 use milena_protocol::messages::describe_groups_response::DescribedGroup;
 use milena_protocol::messages::{
-    Coordinator, DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse, ListGroupsResponse,
-    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopicResponse,
-    OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
+    Coordinator, DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse,
+    ListGroupsResponse, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopicResponse, OffsetFetchRequest, OffsetFetchResponse, OffsetFetchResponseGroup,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 
 use crate::support::{Client, Peer, PeerRequest, Reach, Reply, config, ms, secs};
 
-/// The names of groups are numbers, and the brokers of the cluster coordinate them in turn. `error_of` gets the group of an OffsetFetch.
+/// The names of groups are numbers, and the brokers of the cluster coordinate them in turn.
+/// `error_of` gets the group of an OffsetFetch.
 fn client(mut error_of: impl FnMut(&str) -> ErrorCode + 'static) -> Client {
     let mut peer = super::peer();
     peer.script(ApiKey::FindCoordinator, |request, cluster| {
-        let node_of = |key: &str| key.parse::<i32>().expect("a number") % cluster.brokers.len() as i32 + 1;
+        let node_of =
+            |key: &str| key.parse::<i32>().expect("a number") % cluster.brokers.len() as i32 + 1;
         let FindCoordinatorRequest { key, coordinator_keys, .. } = request.decode();
         let found = |key: String| Coordinator { node_id: node_of(&key), key, ..Default::default() };
         let node_id = if request.version < 4 { node_of(&key) } else { 0 };
@@ -54,7 +56,8 @@ fn groups(count: u32) -> Vec<String> {
     (0..count).map(|number| number.to_string()).collect()
 }
 
-/// Runs a call with a timeout of 60 s, which must end within `limit`. Returns the number of successful items, and the errors.
+/// Runs a call with a timeout of 60 s, which must end within `limit`. Returns the number of
+/// successful items, and the errors.
 #[track_caller]
 fn call<K: Clone + Ord + Display, V: 'static>(
     client: &mut Client,
@@ -62,7 +65,8 @@ fn call<K: Clone + Ord + Display, V: 'static>(
     limit: Duration,
 ) -> (usize, BTreeMap<K, Error>) {
     let now = client.harness.now;
-    let mut pending = client.handle.submit_items(items, CallOptions::default(), now, now + secs(60));
+    let mut pending =
+        client.handle.submit_items(items, CallOptions::default(), now, now + secs(60));
     let mut results = None;
     client.harness.run_until(limit, |_| {
         results = pending.try_take();
@@ -70,7 +74,10 @@ fn call<K: Clone + Ord + Display, V: 'static>(
     });
     let results = results.expect("just checked").expect("the client is open");
     let successes = results.iter().filter(|(_, result)| result.is_ok()).count();
-    (successes, results.into_iter().filter_map(|(key, result)| Some((key, result.err()?))).collect())
+    (
+        successes,
+        results.into_iter().filter_map(|(key, result)| Some((key, result.err()?))).collect(),
+    )
 }
 
 fn limit_versions(peer: &mut Peer, api: ApiKey, max: i16) {
@@ -82,7 +89,11 @@ fn limit_versions(peer: &mut Peer, api: ApiKey, max: i16) {
 #[test]
 fn admin_01_refused_group_does_not_affect_the_others() {
     let mut client =
-        client(|group| if group == "4" { ErrorCode::GROUP_AUTHORIZATION_FAILED } else { ErrorCode::NONE });
+        client(
+            |group| {
+                if group == "4" { ErrorCode::GROUP_AUTHORIZATION_FAILED } else { ErrorCode::NONE }
+            },
+        );
     let (successes, errors) = call(&mut client, list_group_offsets(groups(9)), secs(1));
     assert_eq!(successes, 8);
     assert_eq!(errors["4"].code(), Some(ErrorCode::GROUP_AUTHORIZATION_FAILED));
@@ -125,8 +136,9 @@ fn admin_02_many_partitions_need_one_request_per_leader() {
     let (_, errors) = call(&mut client, list_offsets(timestamps), secs(2));
     assert!(errors.keys().eq([&TopicPartition::new("wide", 10_000)]), "{errors:?}");
     let requests = client.harness.peer.asked(ApiKey::ListOffsets);
-    let sizes =
-        requests.iter().map(|request| request.decode::<ListOffsetsRequest>().topics[0].partitions.len());
+    let sizes = requests
+        .iter()
+        .map(|request| request.decode::<ListOffsetsRequest>().topics[0].partitions.len());
     assert_eq!(sizes.collect::<Vec<_>>(), [5_000, 5_000]);
 }
 
@@ -136,17 +148,22 @@ fn admin_03_timeout_names_the_coordinator_and_the_cause() {
     let error = call(&mut client, list_group_offsets(groups(1)), secs(60)).1["0"].to_string();
     assert!(
         error.starts_with(
-            "group `0`: no answer from the coordinator of group `0` within 60000 ms: COORDINATOR_LOAD"
+            "group `0`: no answer from the coordinator of group `0` within 60000 ms: \
+             COORDINATOR_LOAD"
         ),
         "{error}"
     );
-    assert!(client.harness.peer.count(ApiKey::OffsetFetch) < 80, "each retry waits for the backoff");
+    assert!(
+        client.harness.peer.count(ApiKey::OffsetFetch) < 80,
+        "each retry waits for the backoff"
+    );
 }
 
 #[test]
 fn admin_04_only_the_moved_group_is_requested_again() {
     let mut error = Some(ErrorCode::NOT_COORDINATOR);
-    let mut client = client(move |group| error.take_if(|_| group == "4").unwrap_or(ErrorCode::NONE));
+    let mut client =
+        client(move |group| error.take_if(|_| group == "4").unwrap_or(ErrorCode::NONE));
     assert_eq!(call(&mut client, list_group_offsets(groups(9)), secs(1)).0, 9);
     let repeated: Vec<_> =
         client.harness.peer.asked(ApiKey::OffsetFetch)[3..].iter().flat_map(groups_in).collect();
@@ -187,7 +204,10 @@ fn admin_09_missing_api_fails_at_once() {
     let mut client = client(|_| ErrorCode::NONE);
     limit_versions(&mut client.harness.peer, ApiKey::DeleteGroups, -1);
     let error = call(&mut client, delete_groups(groups(1)), secs(1)).1["0"].to_string();
-    assert!(error.starts_with("group `0`: the broker at b1:9092 does not support DeleteGroups"), "{error}");
+    assert!(
+        error.starts_with("group `0`: the broker at b1:9092 does not support DeleteGroups"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -251,7 +271,8 @@ fn name_coordinator(client: &mut Client, coordinator_of: fn(i32) -> i32) {
     client.harness.peer.script(ApiKey::FindCoordinator, move |request, _| {
         let node_id = coordinator_of(request.broker);
         let (key, host) = ("0".to_owned(), format!("b{node_id}"));
-        let coordinators = vec![Coordinator { key, node_id, host, port: 9092, ..Default::default() }];
+        let coordinators =
+            vec![Coordinator { key, node_id, host, port: 9092, ..Default::default() }];
         request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
     });
 }
@@ -270,8 +291,10 @@ fn metadata_63_admin_repeats_a_lookup_at_another_broker() {
     let mut client = client(|_| ErrorCode::NONE);
     name_coordinator(&mut client, |asked| if asked == 1 { 1 } else { 2 });
     client.harness.peer.script(ApiKey::OffsetFetch, |request, _| {
-        let error_code = if request.broker == 2 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
-        let group = OffsetFetchResponseGroup { error_code, group_id: "0".to_owned(), topics: Vec::new() };
+        let error_code =
+            if request.broker == 2 { ErrorCode::NONE } else { ErrorCode::NOT_COORDINATOR };
+        let group =
+            OffsetFetchResponseGroup { error_code, group_id: "0".to_owned(), topics: Vec::new() };
         request.respond(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
     });
     assert_eq!(call(&mut client, list_group_offsets(groups(1)), secs(2)).0, 1);

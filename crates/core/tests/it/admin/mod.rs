@@ -12,8 +12,8 @@ use milena_core::engine::Engine;
 use milena_core::error::{Error, ErrorKind};
 use milena_core::metadata::{MetadataError, MetadataTopics, MetadataWait};
 use milena_protocol::messages::{
-    DescribeClusterRequest, DescribeClusterResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
-    ListOffsetsResponse,
+    DescribeClusterRequest, DescribeClusterResponse, FetchRequest, FetchResponse,
+    ListOffsetsRequest, ListOffsetsResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode};
 
@@ -24,14 +24,22 @@ fn peer() -> Peer {
     peer.cluster.controller = 3;
     peer.cluster.create("t", &[1, 2]);
     peer.script(ApiKey::DescribeCluster, |request, _| {
-        request.respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+        request.respond(&DescribeClusterResponse {
+            controller_id: request.broker,
+            ..Default::default()
+        })
     });
     peer.script(ApiKey::ListOffsets, |request, _| request.respond(&ListOffsetsResponse::default()));
     peer
 }
 
 fn describe(client: &Client, target: Target, policy: RetryPolicy) -> PendingResponse {
-    client.handle.submit(target, DescribeClusterRequest::default(), client.harness.now + secs(30), policy)
+    client.handle.submit(
+        target,
+        DescribeClusterRequest::default(),
+        client.harness.now + secs(30),
+        policy,
+    )
 }
 
 fn leader(partition: i32) -> Target {
@@ -87,7 +95,8 @@ fn first_request_to_any_broker_needs_no_metadata() {
 fn not_controller_error_finds_the_new_controller() {
     let mut peer = peer();
     peer.script(ApiKey::DescribeCluster, |request, cluster| {
-        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response =
+            DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if request.broker != 2 {
             cluster.controller = 2;
             response.error_code = ErrorCode::NOT_CONTROLLER;
@@ -107,7 +116,8 @@ fn not_controller_error_finds_the_new_controller() {
 fn request_goes_to_the_new_leader() {
     let mut peer = peer();
     peer.script(ApiKey::DescribeCluster, |request, cluster| {
-        let mut response = DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
+        let mut response =
+            DescribeClusterResponse { controller_id: request.broker, ..Default::default() };
         if request.broker == 1 {
             cluster.move_leader("t", 0, 3);
             response.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
@@ -130,8 +140,10 @@ fn request_without_a_response_is_retried_only_if_allowed() {
                 if !std::mem::replace(&mut lost, true) {
                     return Reply::Disconnect;
                 }
-                request
-                    .respond(&DescribeClusterResponse { controller_id: request.broker, ..Default::default() })
+                request.respond(&DescribeClusterResponse {
+                    controller_id: request.broker,
+                    ..Default::default()
+                })
             }
         });
         let policy = if retried { RetryPolicy::lost() } else { RetryPolicy::never() };
@@ -183,7 +195,10 @@ fn unknown_target_times_out_with_the_reason() {
     let mut client = Client::connected(peer(), &config(1));
     for (target, reason) in [
         (Target::Node(77), "broker 77 is not in the metadata"),
-        (Target::Leader { topic: "none".into(), partition: 0 }, "topic `none` is not in the metadata"),
+        (
+            Target::Leader { topic: "none".into(), partition: 0 },
+            "topic `none` is not in the metadata",
+        ),
         (leader(9), "topic `t` has the partitions [0, 2)"),
     ] {
         let pending = describe(&client, target, RetryPolicy::lost());
@@ -207,7 +222,9 @@ fn many_long_polls_are_in_flight_to_one_broker() {
     let mut client = Client::connected(peer, &config(1));
     let deadline = client.harness.now + secs(30);
     let mut polls: Vec<PendingResponse> = (0..50)
-        .map(|_| client.handle.submit(leader(1), FetchRequest::default(), deadline, RetryPolicy::lost()))
+        .map(|_| {
+            client.handle.submit(leader(1), FetchRequest::default(), deadline, RetryPolicy::lost())
+        })
         .collect();
     client.harness.advance(ms(100));
     assert_eq!(client.harness.peer.count(ApiKey::Fetch), 50, "none waits for another");
@@ -262,7 +279,10 @@ fn admin_07_throttled_broker_gets_the_next_request_later() {
         let pending = describe(&client, Target::Node(2), RetryPolicy::never());
         answered_by(&mut client, pending);
     }
-    crate::support::assert_gaps(&client.harness.peer.gaps(ApiKey::DescribeCluster), &[2_000, 2_000]);
+    crate::support::assert_gaps(
+        &client.harness.peer.gaps(ApiKey::DescribeCluster),
+        &[2_000, 2_000],
+    );
 }
 
 /// Older brokers delay the response instead.
@@ -278,7 +298,8 @@ fn old_broker_that_throttled_gets_the_next_request_at_once() {
     for _ in 0..2 {
         let deadline = client.harness.now + secs(30);
         let request = ListOffsetsRequest::default();
-        let mut pending = client.handle.submit(Target::Node(2), request, deadline, RetryPolicy::never());
+        let mut pending =
+            client.handle.submit(Target::Node(2), request, deadline, RetryPolicy::never());
         client.harness.run_until(secs(5), |_| pending.try_take().is_some());
     }
     assert!(client.harness.now - begun < ms(100));
@@ -334,8 +355,12 @@ fn dropped_engine_ends_all_waiting_calls() {
     let now = harness.now;
     assert!(in_flight.try_take().is_none() && queued.try_take().is_none());
     drop(harness);
-    let mut refused =
-        handle.submit(Target::Any, DescribeClusterRequest::default(), now + secs(30), RetryPolicy::lost());
+    let mut refused = handle.submit(
+        Target::Any,
+        DescribeClusterRequest::default(),
+        now + secs(30),
+        RetryPolicy::lost(),
+    );
     for pending in [&mut in_flight, &mut queued, &mut refused] {
         assert!(
             matches!(pending.try_take(), Some(Err(error)) if error.kind() == ErrorKind::Bug),
@@ -364,7 +389,8 @@ fn in_all_topics_mode_the_view_holds_the_whole_cluster() {
     assert_eq!(names(&handle.metadata().view()), ["u"]);
     let reports = handle.metadata().take_refreshes();
     assert!(
-        reports.len() >= 2 && reports.iter().all(|report| report.topics.is_none() && report.error.is_none())
+        reports.len() >= 2
+            && reports.iter().all(|report| report.topics.is_none() && report.error.is_none())
     );
 }
 
@@ -374,8 +400,12 @@ fn list_offsets_goes_to_the_leader_in_a_common_version() {
     peer.broker(2).max_versions.insert(ApiKey::ListOffsets as i16, 5);
     let mut client = Client::connected(peer, &config(1));
     let deadline = client.harness.now + secs(5);
-    let mut pending =
-        client.handle.submit(leader(1), ListOffsetsRequest::default(), deadline, RetryPolicy::lost());
+    let mut pending = client.handle.submit(
+        leader(1),
+        ListOffsetsRequest::default(),
+        deadline,
+        RetryPolicy::lost(),
+    );
     let mut version = None;
     client.harness.run_until(secs(5), |_| {
         version = pending.try_take().map(|outcome| outcome.expect("an answer").version);

@@ -33,7 +33,8 @@ fn consumer_17_unknown_leader_epoch_only_backs_off() {
     assert!(!is_refreshed_after(ErrorCode::UNKNOWN_LEADER_EPOCH));
 }
 
-/// Checks that the consumer continues after an error. Returns whether it has refreshed the metadata.
+/// Checks that the consumer continues after an error. Returns whether it has refreshed the
+/// metadata.
 fn is_refreshed_after(code: ErrorCode) -> bool {
     let mut consumer = Consumer::reading(&[]);
     let before = consumer.count(ApiKey::Metadata);
@@ -84,7 +85,8 @@ enum ErrorPlace {
     Reset,
 }
 
-/// Returns an error three times. Checks that the consumer continues, and returns the number of errors that the application got.
+/// Returns an error three times. Checks that the consumer continues, and returns the number of
+/// errors that the application got.
 fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
     let mut consumer = Consumer::reading(&[]);
     let (logs, mut codes) = (Arc::clone(&consumer.logs), vec![error_code; 3]);
@@ -107,10 +109,13 @@ fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
         let (mut logs, name) = (logs.lock().expect("no panic"), "t".to_owned());
         match (api, codes.pop()) {
             (ApiKey::Fetch, None) => logs.fetch(request, cluster),
-            (ApiKey::Fetch, Some(_)) => request.respond(&FetchResponse { error_code, ..Default::default() }),
+            (ApiKey::Fetch, Some(_)) => {
+                request.respond(&FetchResponse { error_code, ..Default::default() })
+            }
             (ApiKey::ListOffsets, None) => logs.list_offsets(request, cluster),
             (ApiKey::ListOffsets, Some(_)) => {
-                let partitions = vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
+                let partitions =
+                    vec![ListOffsetsPartitionResponse { error_code, ..Default::default() }];
                 let topics = vec![ListOffsetsTopicResponse { name, partitions }];
                 request.respond(&ListOffsetsResponse { topics, ..Default::default() })
             }
@@ -128,8 +133,12 @@ fn errors_after(error_code: ErrorCode, place: ErrorPlace) -> usize {
     consumer.errors.len()
 }
 
-const ERROR_PLACES: [ErrorPlace; 4] =
-    [ErrorPlace::FetchedPartition, ErrorPlace::WholeFetch, ErrorPlace::Validation, ErrorPlace::Reset];
+const ERROR_PLACES: [ErrorPlace; 4] = [
+    ErrorPlace::FetchedPartition,
+    ErrorPlace::WholeFetch,
+    ErrorPlace::Validation,
+    ErrorPlace::Reset,
+];
 
 #[test]
 fn consumer_91_unknown_error_code_is_retried() {
@@ -138,7 +147,10 @@ fn consumer_91_unknown_error_code_is_retried() {
 
 #[test]
 fn consumer_91_unexpected_code_is_one_error_and_recovers() {
-    assert_eq!(ERROR_PLACES.map(|place| errors_after(ErrorCode::BROKER_NOT_AVAILABLE, place)), [1; 4]);
+    assert_eq!(
+        ERROR_PLACES.map(|place| errors_after(ErrorCode::BROKER_NOT_AVAILABLE, place)),
+        [1; 4]
+    );
 }
 
 #[test]
@@ -147,7 +159,8 @@ fn consumer_26_leader_hint_is_followed_without_a_refresh() {
     consumer.harness.peer.script(ApiKey::Metadata, |_, _| Reply::Nothing);
     consumer.cluster().move_leader("t", 0, 2);
     consumer.refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    consumer.logs().responses[0].current_leader = LeaderIdAndEpoch { leader_id: 2, leader_epoch: 1 };
+    consumer.logs().responses[0].current_leader =
+        LeaderIdAndEpoch { leader_id: 2, leader_epoch: 1 };
     consumer.append(0, 5);
     consumer.run(secs(1));
     assert_eq!(consumer.read[&0], all(0..10));
@@ -166,7 +179,8 @@ fn consumer_27_corrupt_message_is_reported_and_fetched_again() {
     assert_eq!(consumer.read[&0], all(0..10));
 }
 
-/// Reads a log with these batches after offset 4, whose last stable offset is 20. Producer 1 has aborted a transaction.
+/// Reads a log with these batches after offset 4, whose last stable offset is 20. Producer 1 has
+/// aborted a transaction.
 fn read_committed(batches: &[Vec<u8>]) -> Consumer {
     let mut consumer = Consumer::reading(&[("isolation.level", "read_committed")]);
     consumer.append(0, 15);
@@ -188,8 +202,12 @@ fn transactional(base_offset: i64, producer_id: i64) -> Vec<u8> {
 }
 
 fn marker(offset: i64, producer_id: i64, commit: bool) -> Vec<u8> {
-    let mut batch =
-        EndTransactionMarker { commit, coordinator_epoch: 0 }.to_batch(0, producer_id, 0, Vec::new());
+    let mut batch = EndTransactionMarker { commit, coordinator_epoch: 0 }.to_batch(
+        0,
+        producer_id,
+        0,
+        Vec::new(),
+    );
     batch[..8].copy_from_slice(&offset.to_be_bytes());
     batch
 }
@@ -201,7 +219,10 @@ fn consumer_28_compacted_transactions_are_left_out() {
     for log in [without_data, without_marker] {
         let consumer = read_committed(&log);
         assert_eq!(consumer.read[&0][5..], [9]);
-        assert_eq!(consumer.harness.peer.asked(ApiKey::Fetch)[0].decode::<FetchRequest>().isolation_level, 1);
+        assert_eq!(
+            consumer.harness.peer.asked(ApiKey::Fetch)[0].decode::<FetchRequest>().isolation_level,
+            1
+        );
     }
 }
 
@@ -223,7 +244,8 @@ fn consumer_30_throttled_broker_gets_no_fetch() {
     assert_eq!(consumer.read[&0], all(0..30));
 }
 
-/// The time for 1,000 fetches from broker 1, with a seek in between, is the same with and without a silent broker 2.
+/// The time for 1,000 fetches from broker 1, with a seek in between, is the same with and without a
+/// silent broker 2.
 #[test]
 fn consumer_32_silent_broker_adds_no_latency_to_others() {
     let times = [false, true].map(|is_silent| {
@@ -270,8 +292,15 @@ fn field_33_error_of_a_follower_returns_to_the_leader() {
         }
         consumer.append(0, 5);
         consumer.run(secs(2));
-        assert!(consumer.harness.peer.asked(ApiKey::Fetch).iter().any(|fetch| fetch.broker == 1), "{code:?}");
-        assert_eq!((&consumer.read[&0], consumer.count(ApiKey::ListOffsets)), (&all(0..10), 0), "no reset");
+        assert!(
+            consumer.harness.peer.asked(ApiKey::Fetch).iter().any(|fetch| fetch.broker == 1),
+            "{code:?}"
+        );
+        assert_eq!(
+            (&consumer.read[&0], consumer.count(ApiKey::ListOffsets)),
+            (&all(0..10), 0),
+            "no reset"
+        );
     }
 }
 
@@ -292,7 +321,8 @@ fn consumer_29_offline_replica_is_left_for_the_leader() {
 
 #[test]
 fn consumer_06_paused_records_make_room_for_other_partitions() {
-    let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", "24000"), ("max.poll.records", "3")]);
+    let mut consumer =
+        Consumer::new(&[1, 1], &[("fetch.max.bytes", "24000"), ("max.poll.records", "3")]);
     consumer.append(0, 100);
     consumer.assign(&[(0, 0), (1, 0)]);
     consumer.harness.advance(secs(1));

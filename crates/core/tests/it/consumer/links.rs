@@ -14,7 +14,12 @@ struct Reader {
 }
 
 impl Reader {
-    fn new(partitions: i32, batch_bytes: usize, broker_delay: Duration, set: &[(&str, &str)]) -> Self {
+    fn new(
+        partitions: i32,
+        batch_bytes: usize,
+        broker_delay: Duration,
+        set: &[(&str, &str)],
+    ) -> Self {
         let mut consumer = Consumer::new(&vec![1; partitions as usize], set);
         let mut batch = BatchBuilder::new(Vec::new());
         batch.append(0, None, Some(&vec![0; batch_bytes]), &[]);
@@ -25,12 +30,16 @@ impl Reader {
             let request: FetchRequest = asked.decode();
             let (mut room, mut partitions) = (request.max_bytes as usize, Vec::new());
             let Some(topic) = request.topics.first() else { return Reply::Nothing };
-            noted.lock().expect("no panic").push((room, topic.partitions[0].partition_max_bytes as usize));
+            noted
+                .lock()
+                .expect("no panic")
+                .push((room, topic.partitions[0].partition_max_bytes as usize));
             for wanted in &topic.partitions {
                 let least = if partitions.is_empty() { batch.len() } else { 0 };
                 let size = room.min(wanted.partition_max_bytes as usize).max(least);
                 let mut records = batch.repeat(size.div_ceil(batch.len()));
-                for (offset, batch) in (wanted.fetch_offset..).zip(records.chunks_mut(batch.len())) {
+                for (offset, batch) in (wanted.fetch_offset..).zip(records.chunks_mut(batch.len()))
+                {
                     batch[..8].copy_from_slice(&offset.to_be_bytes());
                 }
                 records.truncate(if size < batch.len() { 0 } else { size });
@@ -43,8 +52,13 @@ impl Reader {
                     ..Default::default()
                 });
             }
-            let topic = FetchableTopicResponse { topic_id: topic.topic_id, partitions, ..Default::default() };
-            let response = asked.respond(&FetchResponse { responses: vec![topic], ..Default::default() });
+            let topic = FetchableTopicResponse {
+                topic_id: topic.topic_id,
+                partitions,
+                ..Default::default()
+            };
+            let response =
+                asked.respond(&FetchResponse { responses: vec![topic], ..Default::default() });
             Reply::After(broker_delay, Box::new(response))
         });
         consumer.harness.peer.latency = ms(50);
@@ -59,7 +73,9 @@ impl Reader {
         self.consumer.harness.downlink_rate = Some(rate);
         self.consumer.run(time);
         assert!(self.consumer.errors.is_empty(), "{:?}", self.consumer.errors);
-        assert!(self.consumer.read.values().all(|read| read.iter().copied().eq(0..read.len() as i64)));
+        assert!(
+            self.consumer.read.values().all(|read| read.iter().copied().eq(0..read.len() as i64))
+        );
         (count(&self.consumer) - before) * self.batch_bytes
     }
 
@@ -82,14 +98,18 @@ fn consumer_76_fetch_stays_small_on_a_near_link() {
     let mut reader = Reader::new(1, 100_000, ms(0), &[]);
     reader.consumer.harness.peer.latency = ms(1);
     reader.read(500 * MIB, ms(50));
-    assert!(reader.sizes().len() > 10 && reader.sizes().iter().all(|(_, partition)| *partition == MIB));
+    assert!(
+        reader.sizes().len() > 10 && reader.sizes().iter().all(|(_, partition)| *partition == MIB)
+    );
 }
 
 #[test]
 fn consumer_76_fetch_stays_small_for_a_slow_application() {
     let mut reader = Reader::new(1, 100_000, ms(0), &[]);
     reader.consumer.harness.advance(secs(2));
-    assert!(reader.sizes().len() > 10 && reader.sizes().iter().all(|(_, partition)| *partition == MIB));
+    assert!(
+        reader.sizes().len() > 10 && reader.sizes().iter().all(|(_, partition)| *partition == MIB)
+    );
 }
 
 #[test]
@@ -98,13 +118,17 @@ fn consumer_76_size_that_is_set_is_an_upper_limit() {
         let mut reader = Reader::new(1, 1_000, ms(0), &[("max.partition.fetch.bytes", "100000")]);
         reader.read(rate, if rate < MIB { secs(20) } else { secs(1) });
         let sizes = reader.sizes();
-        assert!(sizes.len() > 3 && sizes.iter().all(|(_, partition)| *partition == 100_000), "{sizes:?}");
+        assert!(
+            sizes.len() > 3 && sizes.iter().all(|(_, partition)| *partition == 100_000),
+            "{sizes:?}"
+        );
         let (last_total, _) = sizes[sizes.len() - 1];
         assert_eq!(last_total < 100_000, rate < MIB, "only a narrow link gets less: {sizes:?}");
     }
 }
 
-/// 20,000 records of 1 kB are 100 ms away, behind a proxy that closes the connection at a larger response.
+/// 20,000 records of 1 kB are 100 ms away, behind a proxy that closes the connection at a larger
+/// response.
 #[test]
 fn consumer_79_proxy_with_a_limit_for_responses_stops_no_consumer() {
     let large = "20000000";
@@ -139,7 +163,11 @@ fn consumer_79_fetches_grow_again_when_the_limit_is_gone() {
     assert!(reader.read(500 * MIB, secs(3)) > 0);
     reader.consumer.harness.downlink_closes_above = None;
     reader.read(500 * MIB, secs(4));
-    assert!(reader.sizes().last().is_some_and(|(total, _)| *total > 2 * MIB), "{:?}", reader.sizes());
+    assert!(
+        reader.sizes().last().is_some_and(|(total, _)| *total > 2 * MIB),
+        "{:?}",
+        reader.sizes()
+    );
 }
 
 #[test]
@@ -149,18 +177,26 @@ fn consumer_79_batch_above_the_limit_causes_a_warning() {
     let mut reader = Reader::new(1, 200_000, ms(0), &[]);
     reader.consumer.harness.downlink_closes_above = Some(100_000);
     assert_eq!(reader.read(500 * MIB, secs(60)), 0);
-    assert_eq!(warnings.0.lock().iter().filter(|text| text.contains("fetches keep failing")).count(), 1);
+    assert_eq!(
+        warnings.0.lock().iter().filter(|text| text.contains("fetches keep failing")).count(),
+        1
+    );
 }
 
 #[test]
 fn consumer_77_narrow_link_carries_new_records_of_all_partitions() {
-    for (rate, batch_bytes) in [(25_000, 1_000), (25_000, 10_000), (25_000, 70_000), (200_000, 70_000)] {
+    for (rate, batch_bytes) in
+        [(25_000, 1_000), (25_000, 10_000), (25_000, 70_000), (200_000, 70_000)]
+    {
         let mut reader = Reader::new(3, batch_bytes, ms(0), &[]);
         reader.read(rate, secs(15));
         let bytes = reader.read(rate, secs(120));
         assert!(bytes > rate * 120 * 85 / 100, "{bytes} bytes with {:?}", reader.sizes());
         let counts: Vec<_> = reader.consumer.read.values().map(Vec::len).collect();
-        assert!(counts.len() == 3 && counts.iter().all(|count| *count > counts[0] / 2), "{counts:?}");
+        assert!(
+            counts.len() == 3 && counts.iter().all(|count| *count > counts[0] / 2),
+            "{counts:?}"
+        );
     }
 }
 

@@ -14,7 +14,8 @@ fn metrics_04_lag_grows_while_the_application_does_not_poll() {
     consumer.append(0, 7);
     consumer.harness.advance(secs(90));
     let values = |consumer: &Consumer| {
-        ["records-consumed-total", "records-lag", "records-lead"].map(|name| snapshot(consumer).get(name))
+        ["records-consumed-total", "records-lag", "records-lead"]
+            .map(|name| snapshot(consumer).get(name))
     };
     assert_eq!(values(&consumer), [5.0, 7.0, 5.0].map(Some));
     assert_eq!(snapshot(&consumer).get("records-lag-max"), Some(7.0));

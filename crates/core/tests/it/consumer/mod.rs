@@ -38,10 +38,12 @@ use milena_protocol::{ApiKey, ErrorCode, Uuid};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::support::{FakeCluster, Harness, Peer, PeerRequest, Reply, START, batch, config, ms, secs};
+use crate::support::{
+    FakeCluster, Harness, Peer, PeerRequest, Reply, START, batch, config, ms, secs,
+};
 
-/// The records of one partition: one in each batch, and the epoch in which each was written. The record at offset n
-/// was written in second n.
+/// The records of one partition: one in each batch, and the epoch in which each was written. The
+/// record at offset n was written in second n.
 #[derive(Clone, Debug, Default)]
 struct FakeLog {
     start: i64,
@@ -109,7 +111,8 @@ impl Logs {
     fn fetch(&mut self, asked: &PeerRequest, cluster: &FakeCluster) -> Reply {
         let request: FetchRequest = asked.decode();
         let named = request.topics.iter().map(|topic| topic.partitions.len()).sum();
-        let forgotten = request.forgotten_topics_data.iter().map(|topic| topic.partitions.len()).sum();
+        let forgotten =
+            request.forgotten_topics_data.iter().map(|topic| topic.partitions.len()).sum();
         self.named.push((named, forgotten));
         let mut session_id = request.session_id;
         if request.session_epoch <= 0 {
@@ -121,7 +124,8 @@ impl Logs {
             session_id = self.last_session;
             self.sessions.insert((asked.broker, session_id), FakeSession::default());
         }
-        let refuse = |error_code| asked.respond(&FetchResponse { error_code, ..Default::default() });
+        let refuse =
+            |error_code| asked.respond(&FetchResponse { error_code, ..Default::default() });
         let Some(mut session) = self.sessions.remove(&(asked.broker, session_id)) else {
             return refuse(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
@@ -141,7 +145,11 @@ impl Logs {
         }
         let mut responses = Vec::new();
         for ((topic_id, partition), wanted) in &session.partitions {
-            let name = cluster.topics.iter().find(|(_, topic)| topic.id == *topic_id).map(|(name, _)| name);
+            let name = cluster
+                .topics
+                .iter()
+                .find(|(_, topic)| topic.id == *topic_id)
+                .map(|(name, _)| name);
             let log = name.ok_or(ErrorCode::UNKNOWN_TOPIC_ID).and_then(|name| {
                 if self.close_replica == Some(asked.broker) {
                     return Ok(&self.logs[&(name.clone(), *partition)]);
@@ -152,7 +160,9 @@ impl Logs {
             let close_replica =
                 self.close_replica.filter(|id| *id != asked.broker && !request.rack_id.is_empty());
             match log {
-                Ok(_) if close_replica.is_some() => data.preferred_read_replica = close_replica.unwrap_or(-1),
+                Ok(_) if close_replica.is_some() => {
+                    data.preferred_read_replica = close_replica.unwrap_or(-1)
+                }
                 Ok(log) if (log.start..=log.end()).contains(&wanted.fetch_offset) => {
                     data.high_watermark = log.end();
                     data.records = Some(log.read(wanted.fetch_offset, 10).into());
@@ -177,8 +187,12 @@ impl Logs {
         self.sessions.insert((asked.broker, session_id), session);
         let waits = responses.is_empty();
         let throttle_time_ms = self.throttles.remove(&asked.broker).unwrap_or(0);
-        let response =
-            asked.respond(&FetchResponse { session_id, throttle_time_ms, responses, ..Default::default() });
+        let response = asked.respond(&FetchResponse {
+            session_id,
+            throttle_time_ms,
+            responses,
+            ..Default::default()
+        });
         if waits { Reply::After(ms(500), Box::new(response)) } else { response }
     }
 
@@ -191,7 +205,9 @@ impl Logs {
                 let offset = log.map(|log| match wanted.timestamp {
                     LATEST_TIMESTAMP => log.end(),
                     ..0 => log.start,
-                    millis => (log.start..log.end()).find(|offset| offset * 1_000 >= millis).unwrap_or(-1),
+                    millis => {
+                        (log.start..log.end()).find(|offset| offset * 1_000 >= millis).unwrap_or(-1)
+                    }
                 });
                 ListOffsetsPartitionResponse {
                     partition_index: partition,
@@ -214,7 +230,8 @@ impl Logs {
                 let log = self.led_by(asked.broker, &topic.topic, wanted.partition, epoch, cluster);
                 let end = log.map(|log| {
                     let later = log.epochs.iter().position(|epoch| *epoch > wanted.leader_epoch);
-                    log.start + i64::try_from(later.unwrap_or(log.epochs.len())).expect("few records")
+                    log.start
+                        + i64::try_from(later.unwrap_or(log.epochs.len())).expect("few records")
                 });
                 EpochEndOffset {
                     partition: wanted.partition,
@@ -223,9 +240,15 @@ impl Logs {
                     end_offset: end.unwrap_or(-1),
                 }
             });
-            OffsetForLeaderTopicResult { partitions: partitions.collect(), topic: topic.topic.clone() }
+            OffsetForLeaderTopicResult {
+                partitions: partitions.collect(),
+                topic: topic.topic.clone(),
+            }
         });
-        asked.respond(&OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() })
+        asked.respond(&OffsetForLeaderEpochResponse {
+            topics: topics.collect(),
+            ..Default::default()
+        })
     }
 }
 
@@ -247,7 +270,10 @@ impl Consumer {
         let logs = Arc::new(Mutex::new(Logs::default()));
         for partition in 0..leaders.len() {
             let partition = i32::try_from(partition).expect("few partitions");
-            logs.lock().expect("no panic").logs.insert(("t".to_owned(), partition), FakeLog::default());
+            logs.lock()
+                .expect("no panic")
+                .logs
+                .insert(("t".to_owned(), partition), FakeLog::default());
         }
         let script = |respond: fn(&mut Logs, &PeerRequest, &FakeCluster) -> Reply| {
             let logs = Arc::clone(&logs);
@@ -256,7 +282,10 @@ impl Consumer {
             }
         };
         peer.script(ApiKey::Fetch, script(Logs::fetch));
-        peer.script(ApiKey::ListOffsets, script(|logs, asked, cluster| logs.list_offsets(asked, cluster)));
+        peer.script(
+            ApiKey::ListOffsets,
+            script(|logs, asked, cluster| logs.list_offsets(asked, cluster)),
+        );
         let epochs = script(|logs, asked, cluster| logs.epoch_ends(asked, cluster));
         peer.script(ApiKey::OffsetForLeaderEpoch, epochs);
         let mut config = ConsumerConfig { client: config(3), ..Default::default() };
@@ -276,14 +305,16 @@ impl Consumer {
 
     /// Appends records in the leader's epoch.
     fn append(&mut self, partition: i32, count: usize) {
-        let epoch = self.cluster().partition("t", usize::try_from(partition).expect("a partition")).epoch;
+        let epoch =
+            self.cluster().partition("t", usize::try_from(partition).expect("a partition")).epoch;
         let mut logs = self.logs();
         let log = logs.logs.get_mut(&("t".to_owned(), partition)).expect("a log");
         log.epochs.extend(std::iter::repeat_n(epoch, count));
     }
 
     fn assign(&mut self, offsets: &[(i32, i64)]) {
-        let starts = offsets.iter().map(|(id, offset)| (partition(*id), StartAt::Offset(*offset))).collect();
+        let starts =
+            offsets.iter().map(|(id, offset)| (partition(*id), StartAt::Offset(*offset))).collect();
         self.handle.assign(starts);
     }
 
@@ -363,7 +394,8 @@ impl Consumer {
     }
 
     fn find(&self, start: StartAt, partitions: i32, deadline: Instant) -> PendingOffsets {
-        self.handle.find_offsets((0..partitions).map(|id| (partition(id), start)).collect(), deadline)
+        self.handle
+            .find_offsets((0..partitions).map(|id| (partition(id), start)).collect(), deadline)
     }
 }
 
@@ -443,7 +475,8 @@ fn consumer_33_new_leader_replaces_a_silent_broker() {
 /// One partition is busy, the other idle. The client prefetches a quarter of fetch.max.bytes.
 #[test]
 fn consumer_21_slow_application_stops_the_fetching() {
-    let fetch = 10 * (batch(0, 0).len() + size_of::<AnyRecordBatch>()) + size_of::<FetchedBatches>();
+    let fetch =
+        10 * (batch(0, 0).len() + size_of::<AnyRecordBatch>()) + size_of::<FetchedBatches>();
     let limit = (4 * 8 * fetch).to_string();
     let mut consumer = Consumer::new(&[1, 1], &[("fetch.max.bytes", &limit)]);
     consumer.append(0, 1_000);
@@ -513,7 +546,11 @@ fn consumer_29_replica_has_time_for_its_response() {
     consumer.assign(&[(0, 0)]);
     consumer.run(secs(5));
     let asked = consumer.harness.peer.asked(ApiKey::Fetch);
-    assert_eq!(asked.iter().filter(|asked| asked.broker == 1).count(), 1, "the leader is asked once");
+    assert_eq!(
+        asked.iter().filter(|asked| asked.broker == 1).count(),
+        1,
+        "the leader is asked once"
+    );
 }
 
 /// If fetches contained the rack, the leaders would name the silent replica again.
@@ -606,7 +643,9 @@ fn seek_in_a_missing_topic_fails_only_after_a_new_metadata_response() {
 /// The new topic has more records than the old one had, so that the old position is in its log.
 #[test]
 fn consumer_20_topic_created_again_is_read_by_the_policy() {
-    for (policy, expected) in [("earliest", all(0..12)), ("latest", all(9..12)), ("none", Vec::new())] {
+    for (policy, expected) in
+        [("earliest", all(0..12)), ("latest", all(9..12)), ("none", Vec::new())]
+    {
         for time_between in [secs(0), secs(5)] {
             let mut consumer = Consumer::new(&[1, 2], &[("auto.offset.reset", policy)]);
             consumer.append(0, 5);
@@ -616,11 +655,18 @@ fn consumer_20_topic_created_again_is_read_by_the_policy() {
             consumer.cluster().topics.remove("t");
             consumer.run(time_between);
             consumer.cluster().create("t", &[2, 1]);
-            consumer.logs().logs.insert(("t".to_owned(), 0), FakeLog { start: 0, epochs: vec![0; 9] });
+            consumer
+                .logs()
+                .logs
+                .insert(("t".to_owned(), 0), FakeLog { start: 0, epochs: vec![0; 9] });
             consumer.run(secs(5));
             consumer.append(0, 3);
             consumer.run(secs(1));
-            assert_eq!(consumer.read.remove(&0).unwrap_or_default(), expected, "{policy} {time_between:?}");
+            assert_eq!(
+                consumer.read.remove(&0).unwrap_or_default(),
+                expected,
+                "{policy} {time_between:?}"
+            );
             let recreated = |error: &Error| error.to_string().contains("was deleted and recreated");
             let errors = consumer.errors.iter().filter(|error| recreated(error)).count();
             assert_eq!(errors, if policy == "none" { 2 } else { 0 }, "{:?}", consumer.errors);
@@ -657,7 +703,8 @@ fn consumer_20_offset_of_the_deleted_log_is_not_used() {
     }
 }
 
-/// One response lacks the topic, then no response comes for a long time. This does not prove that the topic is still missing.
+/// One response lacks the topic, then no response comes for a long time. This does not prove that
+/// the topic is still missing.
 #[test]
 fn silence_of_the_brokers_does_not_make_a_topic_missing() {
     let mut consumer = Consumer::new(&[1], &[("milena.missing.topic.timeout.ms", "3000")]);
@@ -692,7 +739,9 @@ fn consumer_12_position_out_of_range_is_reset_by_the_policy() {
 /// The new leader lacks the last records, and has others in their place.
 #[test]
 fn consumer_16_truncated_position_moves_back_to_the_common_log() {
-    for (policy, expected) in [("earliest", Some([all(0..10), all(6..11)].concat())), ("none", None)] {
+    for (policy, expected) in
+        [("earliest", Some([all(0..10), all(6..11)].concat())), ("none", None)]
+    {
         let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", policy)]);
         consumer.append(0, 10);
         consumer.assign(&[(0, 0)]);
@@ -715,8 +764,8 @@ fn consumer_16_truncated_position_moves_back_to_the_common_log() {
     }
 }
 
-/// The first leader is cut off: it does not know that it was replaced, and it is the only one that answers for a while. In the end
-/// the cluster keeps the older state permanently.
+/// The first leader is cut off: it does not know that it was replaced, and it is the only one that
+/// answers for a while. In the end the cluster keeps the older state permanently.
 #[test]
 fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
     let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", "earliest")]);
@@ -751,7 +800,10 @@ fn consumer_26_leader_with_an_older_epoch_is_ignored_for_a_time() {
 #[test]
 fn permanent_failure_of_a_fetch_reaches_its_partitions() {
     let refuse = |request: &PeerRequest, _: &mut FakeCluster| {
-        request.respond(&FetchResponse { error_code: ErrorCode::INVALID_REQUEST, ..Default::default() })
+        request.respond(&FetchResponse {
+            error_code: ErrorCode::INVALID_REQUEST,
+            ..Default::default()
+        })
     };
     let mut refused = Consumer::new(&[1, 2], &[]);
     refused.harness.peer.script(ApiKey::Fetch, refuse);
@@ -770,7 +822,11 @@ fn permanent_failure_of_a_fetch_reaches_its_partitions() {
             "{:?}",
             consumer.errors
         );
-        assert_eq!(matches!(consumer.poll(), Poll::Ready(None)), ends, "a refusal is retried (consumer_91)");
+        assert_eq!(
+            matches!(consumer.poll(), Poll::Ready(None)),
+            ends,
+            "a refusal is retried (consumer_91)"
+        );
     }
 }
 
@@ -778,7 +834,10 @@ fn permanent_failure_of_a_fetch_reaches_its_partitions() {
 fn retriable_fetch_failure_is_retried_with_backoff() {
     let mut consumer = Consumer::new(&[1], &[]);
     consumer.harness.peer.script(ApiKey::Fetch, |request, _| {
-        request.respond(&FetchResponse { error_code: ErrorCode::REQUEST_TIMED_OUT, ..Default::default() })
+        request.respond(&FetchResponse {
+            error_code: ErrorCode::REQUEST_TIMED_OUT,
+            ..Default::default()
+        })
     });
     consumer.assign(&[(0, 0)]);
     consumer.run(secs(10));
@@ -796,7 +855,10 @@ fn consumer_14_offsets_are_asked_of_each_leader_once() {
     let deadline = consumer.harness.now + secs(30);
     let pending = consumer.find(StartAt::End, 5, deadline);
     let found = consumer.offsets(pending).expect("offsets");
-    assert_eq!(found.into_values().map(|found| found.offset).collect::<Vec<_>>(), (0..5).collect::<Vec<_>>());
+    assert_eq!(
+        found.into_values().map(|found| found.offset).collect::<Vec<_>>(),
+        (0..5).collect::<Vec<_>>()
+    );
     assert_eq!(consumer.harness.peer.count(ApiKey::ListOffsets), 2);
     // One of a broker's three partitions has a new leader. Only its offset is requested again.
     consumer.cluster().move_leader("t", 4, 3);
@@ -865,7 +927,10 @@ fn consumer_18_offset_timeout_names_the_partition_and_cause() {
     let pending = consumer.find(StartAt::End, 2, deadline);
     let error = consumer.offsets(pending).expect_err("one has no leader");
     assert_eq!(error.kind(), ErrorKind::Timeout);
-    assert_eq!(error.to_string(), "no answer from the leader of t-1 within 5000 ms: t-1 has no leader");
+    assert_eq!(
+        error.to_string(),
+        "no answer from the leader of t-1 within 5000 ms: t-1 has no leader"
+    );
     assert_eq!(consumer.harness.now, deadline);
 }
 
@@ -889,8 +954,8 @@ fn consumer_that_is_dropped_leaves_no_call_waiting() {
     assert!(handle.metadata().view().fatal.is_some());
 }
 
-/// Whatever happens to brokers, leaders and sessions: each record once, in order. And neither a paused partition nor one with an endless
-/// backlog keeps the others from being read.
+/// Whatever happens to brokers, leaders and sessions: each record once, in order. And neither a
+/// paused partition nor one with an endless backlog keeps the others from being read.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn consumer_26_random_faults_skip_or_repeat_no_record() {
@@ -902,7 +967,11 @@ fn consumer_26_random_faults_skip_or_repeat_no_record() {
             let id = chance.random_range(0..4_i32);
             let broker = chance.random_range(1..=3);
             match chance.random_range(0..10) {
-                0 => consumer.cluster().move_leader("t", usize::try_from(id).expect("positive"), broker),
+                0 => consumer.cluster().move_leader(
+                    "t",
+                    usize::try_from(id).expect("positive"),
+                    broker,
+                ),
                 1 => consumer.harness.disconnect(broker, "reset"),
                 2 => consumer.logs().sessions.clear(),
                 3 => consumer.harness.peer.broker(broker).silent ^= true,
@@ -912,21 +981,31 @@ fn consumer_26_random_faults_skip_or_repeat_no_record() {
             }
             let time = ms(chance.random_range(0..700));
             // Sometimes the application is busy elsewhere.
-            if chance.random_bool(0.3) { consumer.harness.advance(time) } else { consumer.run(time) }
+            if chance.random_bool(0.3) {
+                consumer.harness.advance(time)
+            } else {
+                consumer.run(time)
+            }
         }
         (1..=3).for_each(|id| consumer.harness.peer.broker(id).silent = false);
         (0..4).for_each(|id| consumer.append(id, chance.random_range(1..60)));
         consumer.harness.advance(secs(60));
         let is_complete = |consumer: &Consumer, id| {
-            consumer.read.get(&id) == Some(&all(0..consumer.logs().logs[&("t".to_owned(), id)].end()))
+            consumer.read.get(&id)
+                == Some(&all(0..consumer.logs().logs[&("t".to_owned(), id)].end()))
         };
 
         let (paused, busy) = (chance.random_range(0..4), chance.random_range(0..4));
         (0..4).for_each(|id| _ = consumer.handle.resume(&partition(id)));
         consumer.handle.pause(&partition(paused));
         let deadline = consumer.harness.now + secs(30);
-        while let Some(id) = (0..4).find(|&id| id != paused && id != busy && !is_complete(&consumer, id)) {
-            assert!(consumer.harness.now < deadline, "seed {seed}: partition {id} is not read to its end");
+        while let Some(id) =
+            (0..4).find(|&id| id != paused && id != busy && !is_complete(&consumer, id))
+        {
+            assert!(
+                consumer.harness.now < deadline,
+                "seed {seed}: partition {id} is not read to its end"
+            );
             consumer.append(busy, 10);
             consumer.harness.advance(ms(100));
             if let Poll::Ready(Some(polled)) = consumer.poll() {
@@ -937,6 +1016,9 @@ fn consumer_26_random_faults_skip_or_repeat_no_record() {
         consumer.handle.resume(&partition(paused));
         consumer.run(secs(30));
         let Consumer { read, errors, .. } = &consumer;
-        assert!((0..4).all(|id| is_complete(&consumer, id)), "seed {seed}: {read:?}, errors {errors:?}");
+        assert!(
+            (0..4).all(|id| is_complete(&consumer, id)),
+            "seed {seed}: {read:?}, errors {errors:?}"
+        );
     }
 }

@@ -11,7 +11,9 @@ fn consumer_03_consumer_without_a_group_needs_no_coordinator() {
 /// The reset runs shortly after second 21, long after the client was built.
 #[test]
 fn consumer_10_by_duration_starts_at_that_age_or_at_the_end() {
-    for (policy, first) in [("by_duration:PT15S", 7), ("by_duration:PT1S", 10), ("by_duration:P9D", 0)] {
+    for (policy, first) in
+        [("by_duration:PT15S", 7), ("by_duration:PT1S", 10), ("by_duration:P9D", 0)]
+    {
         let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", policy)]);
         consumer.append(0, 10);
         consumer.run(secs(20));
@@ -25,12 +27,17 @@ fn consumer_10_by_duration_starts_at_that_age_or_at_the_end() {
 
 #[test]
 fn consumer_10_end_of_read_committed_is_the_last_stable_offset() {
-    let mut consumer =
-        Consumer::new(&[1], &[("auto.offset.reset", "latest"), ("isolation.level", "read_committed")]);
+    let mut consumer = Consumer::new(
+        &[1],
+        &[("auto.offset.reset", "latest"), ("isolation.level", "read_committed")],
+    );
     consumer.assign(&[(0, 77)]);
     consumer.run(secs(1));
     let asked: ListOffsetsRequest = consumer.harness.peer.asked(ApiKey::ListOffsets)[0].decode();
-    assert_eq!((asked.isolation_level, asked.topics[0].partitions[0].timestamp), (1, LATEST_TIMESTAMP));
+    assert_eq!(
+        (asked.isolation_level, asked.topics[0].partitions[0].timestamp),
+        (1, LATEST_TIMESTAMP)
+    );
 }
 
 #[test]
@@ -63,7 +70,10 @@ fn consumer_17_fenced_epoch_refreshes_and_then_validates() {
     consumer.run(secs(2));
     let apis = consumer.harness.peer.requests.iter().map(|request| request.api);
     let apis: Vec<_> = apis.filter(|api| *api != ApiKey::ApiVersions).collect();
-    assert_eq!(apis[..4], [ApiKey::Fetch, ApiKey::Metadata, ApiKey::OffsetForLeaderEpoch, ApiKey::Fetch]);
+    assert_eq!(
+        apis[..4],
+        [ApiKey::Fetch, ApiKey::Metadata, ApiKey::OffsetForLeaderEpoch, ApiKey::Fetch]
+    );
 }
 
 #[test]
@@ -74,15 +84,20 @@ fn consumer_15_old_broker_is_not_asked_to_validate() {
     consumer.cluster().move_leader("t", 0, 2);
     consumer.append(0, 5);
     consumer.run(secs(2));
-    assert_eq!((&consumer.read[&0], consumer.count(ApiKey::OffsetForLeaderEpoch)), (&all(0..10), 0));
+    assert_eq!(
+        (&consumer.read[&0], consumer.count(ApiKey::OffsetForLeaderEpoch)),
+        (&all(0..10), 0)
+    );
 }
 
 #[test]
 fn consumer_16_unknown_end_of_the_epoch_applies_the_policy() {
     let mut consumer = Consumer::reading(&[("auto.offset.reset", "earliest")]);
     consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, |request, _| {
-        let topic =
-            OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions: vec![EpochEndOffset::default()] };
+        let topic = OffsetForLeaderTopicResult {
+            topic: "t".to_owned(),
+            partitions: vec![EpochEndOffset::default()],
+        };
         request.respond(&OffsetForLeaderEpochResponse { topics: vec![topic], ..Default::default() })
     });
     consumer.cluster().move_leader("t", 0, 2);
@@ -109,7 +124,8 @@ fn refused_look_up_fails_its_call_and_its_partition() {
     for code in [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT] {
         let mut consumer = Consumer::new(&[1], &[("auto.offset.reset", "earliest")]);
         consumer.harness.peer.script(ApiKey::ListOffsets, move |asked, _| {
-            let partitions = vec![ListOffsetsPartitionResponse { error_code: code, ..Default::default() }];
+            let partitions =
+                vec![ListOffsetsPartitionResponse { error_code: code, ..Default::default() }];
             let topics = vec![ListOffsetsTopicResponse { name: "t".to_owned(), partitions }];
             asked.respond(&ListOffsetsResponse { topics, ..Default::default() })
         });
@@ -121,7 +137,12 @@ fn refused_look_up_fails_its_call_and_its_partition() {
         assert!(errors.iter().all(|error| error.code() == Some(code)), "{errors:?}");
         assert_eq!((errors[1].topic(), errors[1].partition()), (Some("t"), Some(0)));
         let is_denied = code == ErrorCode::TOPIC_AUTHORIZATION_FAILED;
-        assert_eq!(errors[1].to_string().contains("cannot be fetched"), !is_denied, "{}", errors[1]);
+        assert_eq!(
+            errors[1].to_string().contains("cannot be fetched"),
+            !is_denied,
+            "{}",
+            errors[1]
+        );
     }
 }
 

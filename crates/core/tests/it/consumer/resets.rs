@@ -32,7 +32,8 @@ fn warnings_04_reset_is_logged_with_both_offsets_and_the_reason() {
                 consumer.cluster().move_leader("t", 0, 2);
                 consumer.harness.peer.script(ApiKey::OffsetForLeaderEpoch, |request, _| {
                     let partitions = vec![EpochEndOffset::default()];
-                    let topics = vec![OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions }];
+                    let topics =
+                        vec![OffsetForLeaderTopicResult { topic: "t".to_owned(), partitions }];
                     request.respond(&OffsetForLeaderEpochResponse { topics, ..Default::default() })
                 });
             },

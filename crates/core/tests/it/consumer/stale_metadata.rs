@@ -43,7 +43,8 @@ fn metadata_64_stale_topic_id_does_not_reset_a_consumer() {
 #[test]
 fn metadata_64_new_topic_id_counts_if_no_other_broker_answers() {
     let mut consumer = Consumer::reading(&[("bootstrap.servers", "b1:9092")]);
-    (2..=3).for_each(|id| consumer.harness.peer.broker(id).reach = crate::support::Reach::BlackHole);
+    (2..=3)
+        .for_each(|id| consumer.harness.peer.broker(id).reach = crate::support::Reach::BlackHole);
     let id = consumer.cluster().create("t", &[1]).id;
     consumer.run(secs(10));
     assert_eq!(consumer.handle.metadata().view().cluster.topic_id("t"), Some(id));

@@ -4,7 +4,8 @@ use milena_core::error::Error;
 
 use super::*;
 
-/// Returns a group whose first member has handled five records of each partition, and is in a callback that revokes one of them.
+/// Returns a group whose first member has handled five records of each partition, and is in a
+/// callback that revokes one of them.
 fn in_revoked_callback() -> (World, RebalanceEvent) {
     let mut world = World::of_one(2, &[ASSIGNED]);
     world.append(5);
@@ -34,7 +35,10 @@ fn listener_02_auto_commit_waits_for_the_error_to_be_seen_but_the_rebalance_does
     world.members[0].handle.complete_rebalance_event(&event, false);
     world.run(secs(20));
     assert!(world.group().commits.is_empty());
-    assert!(matches!(world.enter_callback(), RebalanceEvent::Assigned(_)), "the revocation has ended");
+    assert!(
+        matches!(world.enter_callback(), RebalanceEvent::Assigned(_)),
+        "the revocation has ended"
+    );
     assert!(world.members[0].handle.take_callback_error().is_some());
     world.run_until(secs(6), |world| !world.group().commits.is_empty());
 }

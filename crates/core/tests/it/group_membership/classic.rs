@@ -1,14 +1,17 @@
 //! Rebalances of the classic protocol, and their callbacks.
 
 use milena_core::cluster::TopicPartition;
-use milena_protocol::messages::{HeartbeatRequest, OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse};
+use milena_protocol::messages::{
+    HeartbeatRequest, OffsetCommitRequest, SyncGroupRequest, SyncGroupResponse,
+};
 
 use super::*;
 use crate::support::{Reach, Reply};
 
 #[test]
 fn consumer_35_silent_coordinator_is_replaced_at_once() {
-    let mut world = World::of_one(1, &[("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")]);
+    let mut world =
+        World::of_one(1, &[("session.timeout.ms", "6000"), ("heartbeat.interval.ms", "1000")]);
     world.peer().broker(2).silent = true;
     world.group().node = 3;
     world.run(secs(20));
@@ -39,7 +42,9 @@ fn consumer_37_only_a_moved_coordinator_is_looked_up() {
         if let Some(code) = code {
             world.refuse(ApiKey::Heartbeat, code, 1);
         } else {
-            world.members[0].harness.run_until(secs(5), |harness| harness.peer.count(ApiKey::Heartbeat) == 1);
+            world.members[0]
+                .harness
+                .run_until(secs(5), |harness| harness.peer.count(ApiKey::Heartbeat) == 1);
             world.members[0].harness.disconnect(2, "reset");
         }
         world.run(secs(10));
@@ -86,7 +91,9 @@ fn consumer_41_refused_sync_or_commit_joins_again() {
                 usize::from(api == ApiKey::SyncGroup),
             );
             world.run(secs(5));
-            assert!(world.peer().count(ApiKey::JoinGroup) > 2 + usize::from(api == ApiKey::SyncGroup));
+            assert!(
+                world.peer().count(ApiKey::JoinGroup) > 2 + usize::from(api == ApiKey::SyncGroup)
+            );
             assert_eq!(
                 (world.members[0].lost(), &*world.last_sent::<JoinGroupRequest>().member_id),
                 (lost, id),
@@ -99,12 +106,16 @@ fn consumer_41_refused_sync_or_commit_joins_again() {
 #[test]
 fn consumer_41_answer_for_an_older_generation_is_ignored() {
     let mut world = World::of_one(1, &[COOPERATIVE]);
-    // The heartbeat is repeated until the next generation has begun, and then gets ILLEGAL_GENERATION.
+    // The heartbeat is repeated until the next generation has begun, and then gets
+    // ILLEGAL_GENERATION.
     world.refuse(ApiKey::Heartbeat, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 5);
     world.run_until(secs(5), |world| world.group().refusals.len() < 5);
     world.members[0].subscribe(&["t", "other"]);
     world.run(secs(10));
-    assert_eq!((world.members[0].lost(), world.last_sent::<HeartbeatRequest>().generation_id), (0, 2));
+    assert_eq!(
+        (world.members[0].lost(), world.last_sent::<HeartbeatRequest>().generation_id),
+        (0, 2)
+    );
 }
 
 /// The second member is dead, so the rebalance lasts until its session ends.
@@ -121,11 +132,18 @@ fn consumer_63_commit_in_a_rebalance_costs_no_partition() {
         world.refuse(ApiKey::OffsetCommit, code, 1);
         let pending = world.members[0].commit(kept.partition, 0);
         let error = outcome(&mut world, pending).expect_err("the group rebalances");
-        assert_eq!((error.code(), error.partition()), (Some(ErrorCode::REBALANCE_IN_PROGRESS), None));
+        assert_eq!(
+            (error.code(), error.partition()),
+            (Some(ErrorCode::REBALANCE_IN_PROGRESS), None)
+        );
     }
     world.append(1);
     world.run(secs(1));
-    assert_eq!(world.members[0].read[&kept], [0], "consumer_43: kept partitions are read throughout");
+    assert_eq!(
+        world.members[0].read[&kept],
+        [0],
+        "consumer_43: kept partitions are read throughout"
+    );
     world.run(secs(60));
     assert_eq!((world.members[0].lost(), world.group().generation), (0, 4));
 }
@@ -161,7 +179,11 @@ fn rebootstrap_causes_no_rebalance() {
 fn consumer_41_backoff_ends_within_the_rebalance_timeout() {
     let mut world = World::of_one(
         1,
-        &[("max.poll.interval.ms", "2000"), ("retry.backoff.ms", "5000"), ("retry.backoff.max.ms", "5000")],
+        &[
+            ("max.poll.interval.ms", "2000"),
+            ("retry.backoff.ms", "5000"),
+            ("retry.backoff.max.ms", "5000"),
+        ],
     );
     world.peer().requests.clear();
     world.refuse(ApiKey::Heartbeat, ErrorCode::REBALANCE_IN_PROGRESS, 1);
@@ -227,7 +249,12 @@ fn consumer_67_group_metadata_changes_before_the_callbacks() {
         let event = world.enter_callback();
         let member = world.members[0].handle.group_metadata();
         assert_eq!(
-            (&*member.group_id, member.generation, &*member.member_id, member.instance_id.as_deref()),
+            (
+                &*member.group_id,
+                member.generation,
+                &*member.member_id,
+                member.instance_id.as_deref()
+            ),
             ("g", generation, id, Some("i"))
         );
         world.members[0].handle.complete_rebalance_event(&event, true);
@@ -252,7 +279,8 @@ fn consumer_68_assigned_ends_every_rebalance() {
     }
 }
 
-/// The coordinator keeps a static member that does not join in time, and gives its partitions to the others.
+/// The coordinator keeps a static member that does not join in time, and gives its partitions to
+/// the others.
 #[test]
 fn consumer_75_member_that_missed_a_generation_has_lost() {
     let settings = |id| [COOPERATIVE, ("group.instance.id", id), ("max.poll.interval.ms", "60000")];
@@ -261,7 +289,9 @@ fn consumer_75_member_that_missed_a_generation_has_lost() {
     world.add(&settings("b"));
     world.run(secs(80));
     assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1, 1]));
-    let RebalanceEvent::Lost(lost) = &world.members[0].events[1] else { panic!("the loss comes first") };
+    let RebalanceEvent::Lost(lost) = &world.members[0].events[1] else {
+        panic!("the loss comes first")
+    };
     assert_eq!(lost, &[partition(0), partition(1)]);
 }
 
@@ -278,7 +308,8 @@ fn consumer_75_generation_that_is_refused_before_the_assignment_is_lost() {
     assert_eq!(world.members[0].lost(), 1);
 }
 
-/// A new coordinator may give the number of the incomplete generation to one in which another member has the partition.
+/// A new coordinator may give the number of the incomplete generation to one in which another
+/// member has the partition.
 #[test]
 fn consumer_75_commit_does_not_use_an_incomplete_generation() {
     let settings = [COOPERATIVE, ("max.poll.interval.ms", "60000")];
@@ -288,11 +319,13 @@ fn consumer_75_commit_does_not_use_an_incomplete_generation() {
     world.run(secs(10));
     let pending = world.members[0].commit(0, 7);
     assert!(outcome(&mut world, pending).is_err());
-    let (commit, heartbeat): (OffsetCommitRequest, HeartbeatRequest) = (world.last_sent(), world.last_sent());
+    let (commit, heartbeat): (OffsetCommitRequest, HeartbeatRequest) =
+        (world.last_sent(), world.last_sent());
     assert_eq!((commit.generation_id_or_member_epoch, heartbeat.generation_id), (1, 2));
 }
 
-/// Returns a group in which the first member owns both partitions, has joined generation 2, and waits in vain for its SyncGroup.
+/// Returns a group in which the first member owns both partitions, has joined generation 2, and
+/// waits in vain for its SyncGroup.
 fn with_unanswered_sync(first: &[(&str, &str)]) -> World {
     let common = [COOPERATIVE, ("max.poll.interval.ms", "10000"), ("heartbeat.interval.ms", "300")];
     let mut world = World::of_one(2, &[&common, first].concat());
@@ -311,7 +344,8 @@ fn consumer_75_member_joins_again_when_its_coordinator_changes_during_sync() {
     assert_eq!(world.peer().asked(ApiKey::JoinGroup).first().map(|join| join.broker), Some(3));
 }
 
-/// A coordinator that loads the group has lost the generation. Kafka's answers SyncGroup with REBALANCE_IN_PROGRESS for that reason.
+/// A coordinator that loads the group has lost the generation. Kafka's answers SyncGroup with
+/// REBALANCE_IN_PROGRESS for that reason.
 #[test]
 fn consumer_75_sync_is_not_repeated_at_a_loading_coordinator() {
     let mut world = World::new(2);
@@ -327,7 +361,8 @@ fn consumer_75_sync_is_not_repeated_at_a_loading_coordinator() {
 /// The leader waits for the metadata of another member's topic while the coordinator moves.
 #[test]
 fn consumer_75_assignment_is_not_sent_to_another_coordinator() {
-    let mut world = World::of_one(2, &[("max.poll.interval.ms", "4000"), ("heartbeat.interval.ms", "300")]);
+    let mut world =
+        World::of_one(2, &[("max.poll.interval.ms", "4000"), ("heartbeat.interval.ms", "300")]);
     world.peer().script(ApiKey::Metadata, |request, cluster| {
         let mut response = cluster.metadata(&request.decode());
         response.topics.retain(|topic| topic.name.as_deref() != Some("other"));
@@ -343,7 +378,8 @@ fn consumer_75_assignment_is_not_sent_to_another_coordinator() {
     assert_eq!(world.sent::<SyncGroupRequest>().first().map(|sync| sync.generation_id), Some(3));
 }
 
-/// The new coordinator has loaded generation 1. It completes a generation 2 of its own without the static member, whose JoinGroup is lost.
+/// The new coordinator has loaded generation 1. It completes a generation 2 of its own without the
+/// static member, whose JoinGroup is lost.
 #[test]
 fn consumer_75_static_member_that_joined_only_the_former_coordinator_has_lost() {
     let mut world = with_unanswered_sync(&[("group.instance.id", "a")]);
@@ -356,7 +392,8 @@ fn consumer_75_static_member_that_joined_only_the_former_coordinator_has_lost() 
     assert_eq!((world.members[0].lost(), world.sizes()), (1, vec![1, 1]));
 }
 
-/// A coordinator removes a dynamic member that does not join, so such a member cannot miss a generation unnoticed.
+/// A coordinator removes a dynamic member that does not join, so such a member cannot miss a
+/// generation unnoticed.
 #[test]
 fn consumer_75_lost_sync_costs_a_dynamic_member_no_partition() {
     let mut world = with_unanswered_sync(&[]);
@@ -394,7 +431,10 @@ fn consumer_97_successor_joins_only_for_a_free_partition() {
         world.run(secs(60));
         assert_eq!((world.sizes()[0], world.group().generation), expected);
         let successor = &world.members[1];
-        assert_eq!((successor.harness.peer.count(ApiKey::DescribeGroups), successor.errors.len()), (1, 0));
+        assert_eq!(
+            (successor.harness.peer.count(ApiKey::DescribeGroups), successor.errors.len()),
+            (1, 0)
+        );
     }
 }
 
@@ -426,7 +466,9 @@ fn undecodable_subscription_is_reported_with_its_member() {
     world.add(&[]);
     world.run_until(secs(5), |world| world.group().members.len() == 2);
     let foreign = world.group().members.keys().last().expect("two members").clone();
-    for (_, subscription) in &mut world.group().members.get_mut(&foreign).expect("a member").protocols {
+    for (_, subscription) in
+        &mut world.group().members.get_mut(&foreign).expect("a member").protocols
+    {
         subscription.truncate(3);
     }
     world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
@@ -439,7 +481,8 @@ fn undecodable_assignment_is_reported_with_the_leader() {
     let mut world = World::new(1);
     world.add(&[]);
     world.peer().script(ApiKey::SyncGroup, |request, _| {
-        request.respond(&SyncGroupResponse { assignment: vec![0, 1, 2].into(), ..Default::default() })
+        request
+            .respond(&SyncGroupResponse { assignment: vec![0, 1, 2].into(), ..Default::default() })
     });
     world.run_until(secs(20), |world| !world.members[0].errors.is_empty());
     let (error, leader) = (world.members[0].errors[0].to_string(), world.group().leader.clone());

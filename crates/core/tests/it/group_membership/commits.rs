@@ -22,14 +22,20 @@ fn consumer_19_position_after_a_marker_is_committed() {
     marker[..8].copy_from_slice(&9_i64.to_be_bytes());
     let mut records = Some(marker.into());
     world.peer().script(ApiKey::Fetch, move |request, cluster| {
-        let partitions =
-            vec![PartitionData { records: records.take(), high_watermark: 10, ..Default::default() }];
+        let partitions = vec![PartitionData {
+            records: records.take(),
+            high_watermark: 10,
+            ..Default::default()
+        }];
         let responses = vec![FetchableTopicResponse {
             topic_id: cluster.topic("t").id,
             partitions,
             ..Default::default()
         }];
-        Reply::After(ms(500), Box::new(request.respond(&FetchResponse { responses, ..Default::default() })))
+        Reply::After(
+            ms(500),
+            Box::new(request.respond(&FetchResponse { responses, ..Default::default() })),
+        )
     });
     world.run(secs(10));
     assert_eq!(world.group().committed[&partition(0)], 10);
@@ -38,7 +44,8 @@ fn consumer_19_position_after_a_marker_is_committed() {
 
 #[test]
 fn consumer_20_offset_of_a_deleted_topic_is_not_committed() {
-    // While old records are unread, there is nothing to commit. After them, the position is the start of the new log.
+    // While old records are unread, there is nothing to commit. After them, the position is the
+    // start of the new log.
     for (taken, committed) in [("5", None), ("10", Some(&0))] {
         let settings = [
             MANUAL,
@@ -193,7 +200,10 @@ fn consumer_65_refused_partition_is_named_and_others_commit() {
         world.group().partition_errors.insert(partition(1), code);
         let pending = world.members[0].commit_all();
         let error = outcome(&mut world, pending).expect_err("refused").to_string();
-        assert!(error.starts_with(&format!("the offset of t-1 was not committed: {code}")), "{error}");
+        assert!(
+            error.starts_with(&format!("the offset of t-1 was not committed: {code}")),
+            "{error}"
+        );
         assert_eq!(
             world.group().commits.iter().map(|of| (of.offset, of.leader_epoch)).collect::<Vec<_>>(),
             [(5, 0); 2]
@@ -222,7 +232,8 @@ fn consumer_69_rebalance_waits_for_a_commit_of_the_callback() {
     assert!(outcome(&mut world, pending).is_ok());
 }
 
-/// A member that has handled 20 records and committed them. Then a delayed OffsetCommit has arrived.
+/// A member that has handled 20 records and committed them. Then a delayed OffsetCommit has
+/// arrived.
 fn with_delayed_commit(set: &[(&str, &str)]) -> World {
     let mut world = World::of_one(1, set);
     world.append(20);
@@ -256,7 +267,9 @@ fn consumer_80_auto_commit_repairs_a_delayed_commit() {
 #[test]
 fn consumer_80_response_without_the_partition_is_an_error() {
     let mut world = World::of_one(1, &[MANUAL]);
-    world.peer().script(ApiKey::OffsetCommit, |request, _| request.respond(&OffsetCommitResponse::default()));
+    world.peer().script(ApiKey::OffsetCommit, |request, _| {
+        request.respond(&OffsetCommitResponse::default())
+    });
     let pending = world.members[0].commit(0, 5);
     let error = outcome(&mut world, pending).expect_err("not confirmed").to_string();
     assert!(error.contains("t-0"), "{error}");
@@ -266,8 +279,9 @@ fn consumer_80_response_without_the_partition_is_an_error() {
 fn with_stored_offset(set: &[(&str, &str)]) -> World {
     let mut world = World::of_one(1, &[set, &[STORING]].concat());
     world.append(500);
-    world
-        .run_until(secs(20), |world| world.members[0].handle.consumer().position(&partition(0)) == Some(500));
+    world.run_until(secs(20), |world| {
+        world.members[0].handle.consumer().position(&partition(0)) == Some(500)
+    });
     world.members[0].handle.store_record(&partition(0), &300.into(), RecordOrigin::default());
     world
 }
@@ -308,7 +322,9 @@ fn consumer_82_assigned_start_is_not_a_stored_offset() {
         world.append(9);
         world.add_unsubscribed(&[STORING]);
         world.members[0].polls = false;
-        world.members[0].handle.assign([(partition(0), start)].into(), world.members[0].harness.now);
+        world.members[0]
+            .handle
+            .assign([(partition(0), start)].into(), world.members[0].harness.now);
         world.run(secs(6));
         assert_eq!(world.group().committed.get(&partition(0)), None, "{start:?}");
     }
@@ -320,7 +336,9 @@ fn consumer_83_assign_does_not_commit_the_last_poll() {
     world.append(9);
     world.add_unsubscribed(&[("max.poll.records", "3")]);
     world.members[0].polls = false;
-    world.members[0].handle.assign([(partition(0), StartAt::Beginning)].into(), world.members[0].harness.now);
+    world.members[0]
+        .handle
+        .assign([(partition(0), StartAt::Beginning)].into(), world.members[0].harness.now);
     world.run(secs(1));
     world.members[0].take_records();
     world.members[0].take_records();
@@ -350,7 +368,9 @@ fn consumer_84_idle_position_is_not_committed_for_a_new_topic() {
     let mut world = World::new(1);
     world.append(7);
     world.add_unsubscribed(&[("auto.offset.reset", "none"), ("metadata.max.age.ms", "1000")]);
-    world.members[0].handle.assign([(partition(0), StartAt::Offset(7))].into(), world.members[0].harness.now);
+    world.members[0]
+        .handle
+        .assign([(partition(0), StartAt::Offset(7))].into(), world.members[0].harness.now);
     world.run(secs(6));
     world.peer().cluster.create("t", &[1]);
     world.run(secs(3));
@@ -372,7 +392,8 @@ fn consumer_84_paused_offset_is_not_committed_for_a_new_topic() {
     assert!(world.group().commits.iter().all(|commit| commit.offset != 7));
 }
 
-/// The commit waits for the auto-commit after the callback. It must not fail because the partition is gone by then.
+/// The commit waits for the auto-commit after the callback. It must not fail because the partition
+/// is gone by then.
 #[test]
 fn consumer_80_commit_after_revoked_leaves_its_partitions_out() {
     let mut world = World::of_one(2, &[COOPERATIVE]);

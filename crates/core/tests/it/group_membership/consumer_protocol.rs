@@ -10,13 +10,15 @@ use super::*;
 
 const HEARTBEAT: ApiKey = ApiKey::ConsumerGroupHeartbeat;
 
-/// Sets the assignment: the partitions of the first topic that was created, then those of the second one.
+/// Sets the assignment: the partitions of the first topic that was created, then those of the
+/// second one.
 fn assign(world: &World, topics: &[&[i32]]) {
     let topic = |(id, partitions): (u128, &&[i32])| TopicPartitions {
         topic_id: Uuid(id.to_be_bytes()),
         partitions: partitions.to_vec(),
     };
-    world.group().forced = Some(Assignment { topic_partitions: (1..).zip(topics).map(topic).collect() });
+    world.group().forced =
+        Some(Assignment { topic_partitions: (1..).zip(topics).map(topic).collect() });
 }
 
 fn heartbeats(world: &mut World) -> Vec<ConsumerGroupHeartbeatRequest> {
@@ -40,8 +42,10 @@ fn consumer_51_one_heartbeat_a_minute_has_all_fields() {
 #[test]
 fn consumer_51_all_fields_follow_an_error_or_a_timeout() {
     for is_silent in [false, true] {
-        let mut world =
-            World::of_one(1, &[ASSIGNED, ("group.remote.assignor", "range"), ("request.timeout.ms", "2000")]);
+        let mut world = World::of_one(
+            1,
+            &[ASSIGNED, ("group.remote.assignor", "range"), ("request.timeout.ms", "2000")],
+        );
         world.peer().requests.clear();
         world.peer().broker(2).silent = is_silent;
         world.refuse(HEARTBEAT, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, usize::from(!is_silent));
@@ -49,7 +53,11 @@ fn consumer_51_all_fields_follow_an_error_or_a_timeout() {
         world.peer().broker(2).silent = false;
         world.run(secs(5));
         let last = heartbeats(&mut world).pop().expect("a heartbeat");
-        assert_eq!(last.topic_partitions.is_some(), is_silent, "an unanswered heartbeat may still arrive");
+        assert_eq!(
+            last.topic_partitions.is_some(),
+            is_silent,
+            "an unanswered heartbeat may still arrive"
+        );
         let next = &heartbeats(&mut world)[1];
         assert!(next.subscribed_topic_names.is_some() && next.topic_partitions.is_some());
         assert_eq!(
@@ -109,7 +117,10 @@ fn consumer_55_only_the_newest_waiting_target_counts() {
     }
     world.members[0].polls = true;
     world.run(secs(1));
-    assert_eq!(world.members[0].events, [0, 2].map(|id| RebalanceEvent::Assigned(vec![partition(id)])));
+    assert_eq!(
+        world.members[0].events,
+        [0, 2].map(|id| RebalanceEvent::Assigned(vec![partition(id)]))
+    );
 }
 
 #[test]
@@ -124,7 +135,8 @@ fn consumer_55_unknown_topic_id_waits_for_the_metadata() {
     assert!(world.members[0].owned.iter().eq(&[TopicPartition::new("new", 0), partition(0)]));
 }
 
-/// The metadata could arrive while the heartbeat waits for its connection. The member would then take the partition.
+/// The metadata could arrive while the heartbeat waits for its connection. The member would then
+/// take the partition.
 #[test]
 fn consumer_55_heartbeat_reports_a_partition_that_waits() {
     let mut world = World::of_one(1, &[ASSIGNED]);
@@ -157,7 +169,10 @@ fn field_36_refused_commit_only_sends_a_heartbeat() {
         world.peer().requests.clear();
         world.refuse(ApiKey::OffsetCommit, code, 1);
         let pending = world.members[0].commit(0, 0);
-        assert!(outcome(&mut world, pending).is_err(), "consumer_64: the application's commit fails");
+        assert!(
+            outcome(&mut world, pending).is_err(),
+            "consumer_64: the application's commit fails"
+        );
         assert_eq!((heartbeats(&mut world)[0].member_epoch, world.members[0].lost()), (1, 0));
     }
 }
@@ -181,7 +196,10 @@ fn consumer_57_fatal_errors_end_the_membership() {
         world.run(secs(5));
         let error = world.members[0].errors[0].to_string();
         assert!(error.contains(&code.to_string()) && world.members[0].lost() == 1, "{error}");
-        assert_eq!(error.contains("group.protocol=classic"), code == ErrorCode::UNSUPPORTED_VERSION);
+        assert_eq!(
+            error.contains("group.protocol=classic"),
+            code == ErrorCode::UNSUPPORTED_VERSION
+        );
         assert!(world.group().refusals.len() > 85, "no loop at full speed");
     }
 }
@@ -194,7 +212,9 @@ fn consumer_58_new_coordinator_gets_the_same_epoch_at_once() {
         world.peer().broker(2).silent = is_silent;
         world.group().node = 3;
         world.run(secs(5));
-        assert!(world.peer().gaps(HEARTBEAT)[0] < limit && world.peer().asked(HEARTBEAT)[1].broker == 3);
+        assert!(
+            world.peer().gaps(HEARTBEAT)[0] < limit && world.peer().asked(HEARTBEAT)[1].broker == 3
+        );
         assert_eq!((heartbeats(&mut world)[1].member_epoch, world.members[0].events.len()), (1, 1));
     }
 }
@@ -202,8 +222,10 @@ fn consumer_58_new_coordinator_gets_the_same_epoch_at_once() {
 #[test]
 fn consumer_59_member_without_polls_leaves_and_rejoins() {
     for (instance, epoch) in [("", -1), ("i", -2)] {
-        let mut world =
-            World::of_one(1, &[ASSIGNED, ("max.poll.interval.ms", "5000"), ("group.instance.id", instance)]);
+        let mut world = World::of_one(
+            1,
+            &[ASSIGNED, ("max.poll.interval.ms", "5000"), ("group.instance.id", instance)],
+        );
         world.members[0].polls = false;
         world.run(secs(20));
         assert_eq!(heartbeats(&mut world).pop().map(|last| last.member_epoch), Some(epoch));
@@ -257,11 +279,15 @@ fn consumer_74_heartbeats_leave_out_a_denied_topic() {
     world.peer().cluster.create("secret", &[1]);
     world.refuse(HEARTBEAT, ErrorCode::TOPIC_AUTHORIZATION_FAILED, 1);
     world.members[0].subscribe(&["t", "secret"]);
-    for (code, names) in [(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "t"), (ErrorCode::NONE, "secret t")] {
+    for (code, names) in
+        [(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "t"), (ErrorCode::NONE, "secret t")]
+    {
         world.peer().cluster.topic("secret").error = code;
         world.run(secs(5));
-        let last =
-            heartbeats(&mut world).into_iter().rev().find_map(|heartbeat| heartbeat.subscribed_topic_names);
+        let last = heartbeats(&mut world)
+            .into_iter()
+            .rev()
+            .find_map(|heartbeat| heartbeat.subscribed_topic_names);
         assert_eq!(last.expect("a subscription").join(" "), names);
     }
     assert_eq!((world.members[0].errors.len(), world.members[0].lost()), (1, 0));
@@ -301,7 +327,8 @@ fn consumer_96_start_in_a_deleted_topic_is_not_committed() {
         ("enable.auto.commit", "false"),
     ];
     let mut world = World::of_one(1, &set);
-    let starts = |world: &World| world.members[0].handle.transaction_offsets().map(|all| all.offsets.len());
+    let starts =
+        |world: &World| world.members[0].handle.transaction_offsets().map(|all| all.offsets.len());
     assert_eq!(starts(&world).ok(), Some(1));
     assign(&world, &[&[0]]);
     world.peer().cluster.create("t", &[1]);
@@ -309,7 +336,8 @@ fn consumer_96_start_in_a_deleted_topic_is_not_committed() {
     assert_eq!(starts(&world).ok(), Some(0));
 }
 
-/// The coordinator would delete them when the group is empty for a moment, and the next member would repeat or skip records.
+/// The coordinator would delete them when the group is empty for a moment, and the next member
+/// would repeat or skip records.
 #[test]
 fn transactions_82_quiet_offsets_are_renewed() {
     let mut world = World::new(2);
@@ -341,12 +369,17 @@ fn consumer_74_only_a_lasting_denial_of_heartbeats_is_reported() {
 
 #[test]
 fn consumer_57_coordinator_without_heartbeats_is_reported() {
-    for (set, api) in [(&[ASSIGNED][..], ApiKey::ConsumerGroupHeartbeat), (&[], ApiKey::Heartbeat)] {
+    for (set, api) in [(&[ASSIGNED][..], ApiKey::ConsumerGroupHeartbeat), (&[], ApiKey::Heartbeat)]
+    {
         let mut world = World::new(1);
         world.add(set);
         world.peer().broker(2).max_versions.insert(api as i16, -1);
         world.run(secs(5));
-        assert_eq!(world.members[0].errors[0].kind(), milena_core::error::ErrorKind::Unsupported, "{api}");
+        assert_eq!(
+            world.members[0].errors[0].kind(),
+            milena_core::error::ErrorKind::Unsupported,
+            "{api}"
+        );
     }
 }
 
@@ -355,7 +388,9 @@ fn heartbeats_and_commits_name_the_group_and_the_instance() {
     let mut world = World::of_one(1, &[ASSIGNED, ("group.instance.id", "i")]);
     let heartbeat = heartbeats(&mut world).remove(0);
     let commit: milena_protocol::messages::OffsetCommitRequest = world.last_sent();
-    for names in [(heartbeat.group_id, heartbeat.instance_id), (commit.group_id, commit.group_instance_id)] {
+    for names in
+        [(heartbeat.group_id, heartbeat.instance_id), (commit.group_id, commit.group_instance_id)]
+    {
         assert_eq!(names, ("g".to_owned(), Some("i".to_owned())));
     }
 }

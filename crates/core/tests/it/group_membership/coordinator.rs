@@ -29,8 +29,8 @@ use milena_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FetchRequest, FetchResponse,
     FetchableTopicResponse, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest,
     HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest,
-    OffsetFetchResponse, SyncGroupRequest, SyncGroupResponse,
+    ListOffsetsRequest, ListOffsetsResponse, OffsetCommitRequest, OffsetCommitResponse,
+    OffsetFetchRequest, OffsetFetchResponse, SyncGroupRequest, SyncGroupResponse,
 };
 use milena_protocol::records::{BatchBuilder, Seal};
 use milena_protocol::{ApiKey, ErrorCode, Message, Uuid};
@@ -137,7 +137,12 @@ fn frame(request: &PeerRequest, response: &impl Message) -> Bytes {
 
 /// The name of a topic in a request, which has either its name or its id.
 fn name_of(name: &str, id: Uuid, cluster: &FakeCluster) -> String {
-    cluster.topics.iter().find(|(_, topic)| topic.id == id).map_or(name, |(name, _)| name).to_owned()
+    cluster
+        .topics
+        .iter()
+        .find(|(_, topic)| topic.id == id)
+        .map_or(name, |(name, _)| name)
+        .to_owned()
 }
 
 impl FakeGroup {
@@ -167,13 +172,20 @@ impl FakeGroup {
     }
 
     /// Handles a request of the client with this number.
-    pub fn respond(&mut self, client: usize, request: &PeerRequest, cluster: &FakeCluster) -> Reply {
+    pub fn respond(
+        &mut self,
+        client: usize,
+        request: &PeerRequest,
+        cluster: &FakeCluster,
+    ) -> Reply {
         let refused = self.refusals.iter().position(|(api, _)| *api == request.api);
         let refusal = refused.and_then(|place| self.refusals.remove(place)).map(|(_, code)| code);
-        let of_group = !matches!(request.api, ApiKey::FindCoordinator | ApiKey::Fetch | ApiKey::ListOffsets);
-        let refusal =
-            refusal.or((of_group && request.broker != self.node).then_some(ErrorCode::NOT_COORDINATOR));
-        let delayed = DelayedRequest { client, connection: request.connection, request: request.clone() };
+        let of_group =
+            !matches!(request.api, ApiKey::FindCoordinator | ApiKey::Fetch | ApiKey::ListOffsets);
+        let refusal = refusal
+            .or((of_group && request.broker != self.node).then_some(ErrorCode::NOT_COORDINATOR));
+        let delayed =
+            DelayedRequest { client, connection: request.connection, request: request.clone() };
         match request.api {
             ApiKey::FindCoordinator => self.find(request, refusal.unwrap_or_default()),
             ApiKey::JoinGroup if self.loses_next_join_of.take_if(|of| *of == client).is_some() => {
@@ -189,7 +201,9 @@ impl FakeGroup {
             ApiKey::LeaveGroup => self.leave(request, refusal),
             ApiKey::DescribeGroups => self.describe(request, refusal.unwrap_or_default()),
             ApiKey::OffsetCommit => self.commit(request, refusal, cluster),
-            ApiKey::OffsetFetch => self.fetch_offsets(request, refusal.unwrap_or_default(), cluster),
+            ApiKey::OffsetFetch => {
+                self.fetch_offsets(request, refusal.unwrap_or_default(), cluster)
+            }
             ApiKey::Fetch => self.fetch(request, cluster),
             ApiKey::ListOffsets => self.list_offsets(request),
             _ => Reply::AsUsual,
@@ -207,14 +221,21 @@ impl FakeGroup {
             error_code,
             ..Default::default()
         };
-        request.respond(&FindCoordinatorResponse { coordinators: vec![coordinator], ..Default::default() })
+        request.respond(&FindCoordinatorResponse {
+            coordinators: vec![coordinator],
+            ..Default::default()
+        })
     }
 
     fn join(&mut self, delayed: DelayedRequest, refusal: Option<ErrorCode>) -> Reply {
         let asked: JoinGroupRequest = delayed.request.decode();
         let refuse = |error_code, member_id: &str| {
             let member_id = member_id.to_owned();
-            delayed.request.respond(&JoinGroupResponse { error_code, member_id, ..Default::default() })
+            delayed.request.respond(&JoinGroupResponse {
+                error_code,
+                member_id,
+                ..Default::default()
+            })
         };
         if let Some(code) = refusal {
             return refuse(code, &asked.member_id);
@@ -228,8 +249,10 @@ impl FakeGroup {
                 self.pending.insert(id.clone());
                 return refuse(ErrorCode::MEMBER_ID_REQUIRED, &id);
             };
-            let before =
-                self.members.iter().find(|(_, member)| member.instance_id.as_ref() == Some(instance));
+            let before = self
+                .members
+                .iter()
+                .find(|(_, member)| member.instance_id.as_ref() == Some(instance));
             if let Some(before) = before.map(|(before, _)| before.clone()) {
                 // A returning static member keeps its place without a rebalance.
                 let member = self.members.remove(&before).expect("just found");
@@ -255,9 +278,13 @@ impl FakeGroup {
             return refuse(ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         let millis = |millis: i32| ms(u64::try_from(millis).expect("positive"));
-        let protocols =
-            asked.protocols.into_iter().map(|protocol| (protocol.name, protocol.metadata)).collect();
-        let assignment = self.members.get(&id).map_or_else(Bytes::new, |member| member.assignment.clone());
+        let protocols = asked
+            .protocols
+            .into_iter()
+            .map(|protocol| (protocol.name, protocol.metadata))
+            .collect();
+        let assignment =
+            self.members.get(&id).map_or_else(Bytes::new, |member| member.assignment.clone());
         let member = FakeMember {
             instance_id: asked.group_instance_id,
             protocols,
@@ -305,19 +332,25 @@ impl FakeGroup {
         }
         let GroupPhase::Preparing { until } = self.phase else { return };
         let is_initial = until - now <= INITIAL_DELAY && now < until;
-        if now < until && (is_initial || self.members.values().any(|member| member.joining.is_none())) {
+        if now < until
+            && (is_initial || self.members.values().any(|member| member.joining.is_none()))
+        {
             return;
         }
         self.members.retain(|_, member| member.joining.is_some() || member.instance_id.is_some());
         self.generation += 1;
         self.phase = GroupPhase::Completing;
-        let Some((leader, first)) = self.members.iter().find(|(_, member)| member.joining.is_some()) else {
+        let Some((leader, first)) =
+            self.members.iter().find(|(_, member)| member.joining.is_some())
+        else {
             return;
         };
         self.leader.clone_from(leader);
         let names = first.protocols.iter().map(|(name, _)| name);
         let common = |name: &&String| {
-            self.members.values().all(|member| member.protocols.iter().any(|(other, _)| other == *name))
+            self.members
+                .values()
+                .all(|member| member.protocols.iter().any(|(other, _)| other == *name))
         };
         self.protocol = names.clone().find(common).expect("a common protocol").clone();
         let metadata_of = |member: &FakeMember| {
@@ -349,8 +382,14 @@ impl FakeGroup {
         }
     }
 
-    /// Assigns the partitions in turn. A partition is assigned only after its former owner has released it.
-    fn assign(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>, cluster: &FakeCluster) -> Reply {
+    /// Assigns the partitions in turn. A partition is assigned only after its former owner has
+    /// released it.
+    fn assign(
+        &mut self,
+        request: &PeerRequest,
+        refusal: Option<ErrorCode>,
+        cluster: &FakeCluster,
+    ) -> Reply {
         let asked: ConsumerGroupHeartbeatRequest = request.decode();
         let refuse = |error_code| {
             request.respond(&ConsumerGroupHeartbeatResponse { error_code, ..Default::default() })
@@ -363,8 +402,10 @@ impl FakeGroup {
                 self.assigned_members.remove(&asked.member_id);
                 self.generation += 1;
                 let member_epoch = asked.member_epoch;
-                return request
-                    .respond(&ConsumerGroupHeartbeatResponse { member_epoch, ..Default::default() });
+                return request.respond(&ConsumerGroupHeartbeatResponse {
+                    member_epoch,
+                    ..Default::default()
+                });
             }
             (_, 0, _) => {
                 assert_eq!(asked.topic_partitions, Some(Vec::new()), "a new member owns nothing");
@@ -372,11 +413,15 @@ impl FakeGroup {
                 self.generation += 1;
             }
             (.., None) => return refuse(ErrorCode::UNKNOWN_MEMBER_ID),
-            (_, asked, Some(epoch)) if asked != epoch => return refuse(ErrorCode::FENCED_MEMBER_EPOCH),
+            (_, asked, Some(epoch)) if asked != epoch => {
+                return refuse(ErrorCode::FENCED_MEMBER_EPOCH);
+            }
             _ => {}
         }
-        let (count, partitions) = (self.assigned_members.len(), cluster.topics["t"].partitions.len());
-        let place = self.assigned_members.keys().position(|id| *id == asked.member_id).expect("a member");
+        let (count, partitions) =
+            (self.assigned_members.len(), cluster.topics["t"].partitions.len());
+        let place =
+            self.assigned_members.keys().position(|id| *id == asked.member_id).expect("a member");
         let of_others: BTreeSet<i32> = self
             .assigned_members
             .iter()
@@ -384,7 +429,8 @@ impl FakeGroup {
             .flat_map(|(_, member)| member.owned.union(&member.assigned).copied())
             .collect();
         let target = (0..partitions).filter(|id| id % count == place);
-        let target: BTreeSet<i32> = target.map(|id| i32::try_from(id).expect("few partitions")).collect();
+        let target: BTreeSet<i32> =
+            target.map(|id| i32::try_from(id).expect("few partitions")).collect();
         let generation = self.generation;
         let member = self.assigned_members.get_mut(&asked.member_id).expect("a member");
         member.seen_at = request.at;
@@ -400,13 +446,18 @@ impl FakeGroup {
         };
         let is_new = assigned != member.assigned || asked.rebalance_timeout_ms >= 0;
         member.assigned.clone_from(&assigned);
-        let topic =
-            TopicPartitions { topic_id: cluster.topics["t"].id, partitions: assigned.into_iter().collect() };
+        let topic = TopicPartitions {
+            topic_id: cluster.topics["t"].id,
+            partitions: assigned.into_iter().collect(),
+        };
         request.respond(&ConsumerGroupHeartbeatResponse {
             member_id: Some(asked.member_id),
             member_epoch: member.epoch,
             heartbeat_interval_ms: self.heartbeat_interval_ms,
-            assignment: self.forced.clone().or(is_new.then(|| Assignment { topic_partitions: vec![topic] })),
+            assignment: self
+                .forced
+                .clone()
+                .or(is_new.then(|| Assignment { topic_partitions: vec![topic] })),
             ..Default::default()
         })
     }
@@ -429,12 +480,16 @@ impl FakeGroup {
         let is_preparing = matches!(self.phase, GroupPhase::Preparing { .. });
         let refusal = refusal.or(is_preparing.then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         if let Some(error_code) = refusal {
-            return delayed.request.respond(&SyncGroupResponse { error_code, ..Default::default() });
+            return delayed
+                .request
+                .respond(&SyncGroupResponse { error_code, ..Default::default() });
         }
         assert_eq!(asked.protocol_name.as_ref(), Some(&self.protocol));
         if self.phase == GroupPhase::Stable {
             let assignment = self.members[&asked.member_id].assignment.clone();
-            return delayed.request.respond(&SyncGroupResponse { assignment, ..Default::default() });
+            return delayed
+                .request
+                .respond(&SyncGroupResponse { assignment, ..Default::default() });
         }
         if let Some(member) = self.members.get_mut(&asked.member_id) {
             member.syncing = Some(delayed);
@@ -456,7 +511,10 @@ impl FakeGroup {
         for member in self.members.values_mut() {
             if let Some(delayed) = member.syncing.take() {
                 let assignment = member.assignment.clone();
-                let frame = frame(&delayed.request, &SyncGroupResponse { assignment, ..Default::default() });
+                let frame = frame(
+                    &delayed.request,
+                    &SyncGroupResponse { assignment, ..Default::default() },
+                );
                 self.due.push((delayed, frame));
             }
         }
@@ -482,8 +540,12 @@ impl FakeGroup {
             ..Default::default()
         });
         let group_state = format!("{:?}", self.phase);
-        let group =
-            DescribedGroup { error_code, group_state, members: members.collect(), ..Default::default() };
+        let group = DescribedGroup {
+            error_code,
+            group_state,
+            members: members.collect(),
+            ..Default::default()
+        };
         request.respond(&DescribeGroupsResponse { groups: vec![group], ..Default::default() })
     }
 
@@ -500,21 +562,32 @@ impl FakeGroup {
                 self.prepare_rebalance(false, request.at);
             }
         }
-        request.respond(&LeaveGroupResponse { error_code: refusal.unwrap_or_default(), ..Default::default() })
+        request.respond(&LeaveGroupResponse {
+            error_code: refusal.unwrap_or_default(),
+            ..Default::default()
+        })
     }
 
-    fn commit(&mut self, request: &PeerRequest, refusal: Option<ErrorCode>, cluster: &FakeCluster) -> Reply {
+    fn commit(
+        &mut self,
+        request: &PeerRequest,
+        refusal: Option<ErrorCode>,
+        cluster: &FakeCluster,
+    ) -> Reply {
         let asked: OffsetCommitRequest = request.decode();
-        let refusal = refusal.or_else(|| self.check(&asked.member_id, asked.generation_id_or_member_epoch));
         let refusal =
-            refusal.or((self.phase == GroupPhase::Completing).then_some(ErrorCode::REBALANCE_IN_PROGRESS));
+            refusal.or_else(|| self.check(&asked.member_id, asked.generation_id_or_member_epoch));
+        let refusal = refusal
+            .or((self.phase == GroupPhase::Completing).then_some(ErrorCode::REBALANCE_IN_PROGRESS));
         let mut topics = Vec::new();
         for topic in asked.topics {
             let mut partitions = Vec::new();
             for of in topic.partitions {
                 let partition_index = of.partition_index;
-                let partition =
-                    TopicPartition::new(name_of(&topic.name, topic.topic_id, cluster), partition_index);
+                let partition = TopicPartition::new(
+                    name_of(&topic.name, topic.topic_id, cluster),
+                    partition_index,
+                );
                 let error_code =
                     refusal.or(self.partition_errors.get(&partition).copied()).unwrap_or_default();
                 partitions.push(OffsetCommitResponsePartition { partition_index, error_code });
@@ -528,19 +601,30 @@ impl FakeGroup {
                     });
                 }
             }
-            topics.push(OffsetCommitResponseTopic { name: topic.name, topic_id: topic.topic_id, partitions });
+            topics.push(OffsetCommitResponseTopic {
+                name: topic.name,
+                topic_id: topic.topic_id,
+                partitions,
+            });
         }
         request.respond(&OffsetCommitResponse { topics, ..Default::default() })
     }
 
-    fn fetch_offsets(&self, request: &PeerRequest, error_code: ErrorCode, cluster: &FakeCluster) -> Reply {
+    fn fetch_offsets(
+        &self,
+        request: &PeerRequest,
+        error_code: ErrorCode,
+        cluster: &FakeCluster,
+    ) -> Reply {
         let asked: OffsetFetchRequest = request.decode();
         assert!(asked.require_stable);
         let group = asked.groups[0].clone();
         let topics = group.topics.expect("names of topics").into_iter().map(|topic| {
             let partition = |partition_index: &i32| {
-                let partition =
-                    TopicPartition::new(name_of(&topic.name, topic.topic_id, cluster), *partition_index);
+                let partition = TopicPartition::new(
+                    name_of(&topic.name, topic.topic_id, cluster),
+                    *partition_index,
+                );
                 let last = self.commits.iter().rfind(|commit| commit.partition == partition);
                 OffsetFetchResponsePartitions {
                     partition_index: *partition_index,
@@ -551,7 +635,11 @@ impl FakeGroup {
                 }
             };
             let partitions = topic.partition_indexes.iter().map(partition).collect();
-            OffsetFetchResponseTopics { name: topic.name.clone(), topic_id: topic.topic_id, partitions }
+            OffsetFetchResponseTopics {
+                name: topic.name.clone(),
+                topic_id: topic.topic_id,
+                partitions,
+            }
         });
         let topics = if error_code.is_ok() { topics.collect() } else { Vec::new() };
         let group = OffsetFetchResponseGroup { group_id: group.group_id, topics, error_code };
@@ -571,7 +659,11 @@ impl FakeGroup {
                     ..Default::default()
                 });
                 let (topic_id, partitions) = (topic.topic_id, refused.collect());
-                responses.push(FetchableTopicResponse { topic_id, partitions, ..Default::default() });
+                responses.push(FetchableTopicResponse {
+                    topic_id,
+                    partitions,
+                    ..Default::default()
+                });
                 continue;
             };
             for wanted in topic.partitions {

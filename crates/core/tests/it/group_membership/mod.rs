@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 
 use milena_core::consumer::StartAt;
 use milena_core::consumer::group::RebalanceEvent;
-use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest};
+use milena_protocol::messages::{
+    ConsumerGroupHeartbeatRequest, JoinGroupRequest, LeaveGroupRequest,
+};
 use milena_protocol::{ApiKey, ErrorCode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -33,12 +35,14 @@ fn consumer_38_given_member_id_is_used_at_once() {
     world.add(&[]);
     world.settle();
     let joins = world.members[0].harness.peer.asked(ApiKey::JoinGroup);
-    let ids: Vec<String> = joins.iter().map(|join| join.decode::<JoinGroupRequest>().member_id).collect();
+    let ids: Vec<String> =
+        joins.iter().map(|join| join.decode::<JoinGroupRequest>().member_id).collect();
     assert_eq!(ids, ["", "member-1"]);
     assert!(joins[1].at - joins[0].at < ms(5));
 }
 
-/// If the member joined again with a new id, the next rebalance would wait for the old one (field_34).
+/// If the member joined again with a new id, the next rebalance would wait for the old one
+/// (field_34).
 #[test]
 fn consumer_38_lost_join_is_sent_again_with_the_same_id() {
     let mut world = World::new(2);
@@ -128,8 +132,11 @@ fn consumer_41_refused_heartbeat_joins_again() {
         world.settle();
         let joins = world.members[0].harness.peer.count(ApiKey::JoinGroup);
         world.group().refusals.push_back((ApiKey::Heartbeat, code));
-        world.run_until(secs(4), |world| world.members[0].harness.peer.count(ApiKey::JoinGroup) > joins);
-        let join: JoinGroupRequest = world.members[0].harness.peer.asked(ApiKey::JoinGroup)[joins].decode();
+        world.run_until(secs(4), |world| {
+            world.members[0].harness.peer.count(ApiKey::JoinGroup) > joins
+        });
+        let join: JoinGroupRequest =
+            world.members[0].harness.peer.asked(ApiKey::JoinGroup)[joins].decode();
         assert_eq!(join.member_id.is_empty(), !keeps_id, "{code}");
         assert_eq!(world.members[0].lost(), usize::from(is_lost), "{code}");
         world.run(secs(1));
@@ -153,7 +160,9 @@ fn consumer_42_refused_member_gets_an_error_and_backs_off() {
         assert!((8..20).contains(&joins), "{joins} tries in 10 s");
         let errors = &world.members[0].errors;
         assert!((joins - 1..=joins).contains(&errors.len()), "each try has one error");
-        assert!(errors[0].to_string().starts_with(&format!("group `g` rejected this member: {code}")));
+        assert!(
+            errors[0].to_string().starts_with(&format!("group `g` rejected this member: {code}"))
+        );
         world.group().refusals.clear();
         world.settle();
     }
@@ -220,7 +229,11 @@ fn consumer_43_cooperative_members_release_only_moved_ones() {
         world.sizes() == [3, 3]
     });
     assert_eq!(world.members[0].revoked(), 3);
-    assert_eq!(world.group().generation, 3, "one rebalance takes them away, the next one gives them out");
+    assert_eq!(
+        world.group().generation,
+        3,
+        "one rebalance takes them away, the next one gives them out"
+    );
 }
 
 #[test]
@@ -246,7 +259,14 @@ fn consumer_35_membership_survives_a_coordinator_move() {
         world.group().node = 3;
         world.run(secs(60));
         assert_eq!((world.group().generation, world.members[0].events.len()), (generation, events));
-        assert!(world.members[0].harness.peer.asked(ApiKey::Heartbeat).iter().any(|beat| beat.broker == 3));
+        assert!(
+            world.members[0]
+                .harness
+                .peer
+                .asked(ApiKey::Heartbeat)
+                .iter()
+                .any(|beat| beat.broker == 3)
+        );
     }
 }
 
@@ -314,8 +334,12 @@ fn field_31_returned_partition_starts_at_the_committed_offset() {
     world.append(5);
     world.run(secs(6));
     for id in 0..2 {
-        let read: Vec<&i64> =
-            world.members.iter().filter_map(|member| member.read.get(&partition(id))).flatten().collect();
+        let read: Vec<&i64> = world
+            .members
+            .iter()
+            .filter_map(|member| member.read.get(&partition(id)))
+            .flatten()
+            .collect();
         assert_eq!(read.len(), 15, "each record once");
     }
 }
@@ -406,7 +430,10 @@ fn field_30_newest_of_many_commits_stays() {
     world.settle();
     let mut pending = Vec::new();
     for offset in 1..9 {
-        world.group().refusals.push_back((ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+        world
+            .group()
+            .refusals
+            .push_back((ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
         pending.push(world.members[0].commit(0, offset));
         world.run(ms(100));
     }
@@ -430,7 +457,11 @@ fn field_29_records_of_the_last_poll_are_not_committed() {
     assert_eq!(world.group().committed[&partition(0)], 0, "they may not be handled yet");
     world.members[0].polls = true;
     world.run(secs(2));
-    assert_eq!(world.group().committed[&partition(0)], 5, "the next poll marks the records as handled");
+    assert_eq!(
+        world.group().committed[&partition(0)],
+        5,
+        "the next poll marks the records as handled"
+    );
 }
 
 #[test]
@@ -480,7 +511,10 @@ fn consumer_62_commits_take_effect_in_order() {
     world.add(&[("enable.auto.commit", "false")]);
     world.append(9);
     world.settle();
-    world.group().refusals.push_back((ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
+    world
+        .group()
+        .refusals
+        .push_back((ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
     let first = world.members[0].commit(0, 3);
     world.run(ms(50));
     let second = world.members[0].commit(0, 5);
@@ -516,7 +550,10 @@ fn consumer_61_failed_commit_does_not_stop_a_rebalance() {
     world.add(&[("request.timeout.ms", "5000")]);
     world.append(5);
     world.settle();
-    world.group().refusals.extend([(ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS); 1000]);
+    world
+        .group()
+        .refusals
+        .extend([(ApiKey::OffsetCommit, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS); 1000]);
     world.add(&[]);
     let waited = world.run_until(secs(20), |world| world.sizes() == [1, 1]);
     assert!(waited > secs(4), "the member waits for request.timeout.ms");
@@ -569,8 +606,11 @@ fn consumer_54_partitions_move_only_when_they_are_given_up() {
 
 #[test]
 fn consumer_56_fenced_member_joins_again_with_its_id() {
-    for code in [ErrorCode::FENCED_MEMBER_EPOCH, ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::GROUP_ID_NOT_FOUND]
-    {
+    for code in [
+        ErrorCode::FENCED_MEMBER_EPOCH,
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        ErrorCode::GROUP_ID_NOT_FOUND,
+    ] {
         let mut world = World::new(2);
         world.add(&[ASSIGNED]);
         world.settle();
@@ -580,7 +620,8 @@ fn consumer_56_fenced_member_joins_again_with_its_id() {
         world.run(secs(1));
         world.settle();
         let sent = world.members[0].harness.peer.asked(ApiKey::ConsumerGroupHeartbeat);
-        let sent: Vec<ConsumerGroupHeartbeatRequest> = sent.iter().map(PeerRequest::decode).collect();
+        let sent: Vec<ConsumerGroupHeartbeatRequest> =
+            sent.iter().map(PeerRequest::decode).collect();
         assert!(sent.iter().all(|beat| beat.member_id == sent[0].member_id), "{code}");
         assert!(sent[before..].iter().any(|beat| beat.member_epoch == 0), "field_36: {code}");
     }
@@ -599,18 +640,28 @@ fn consumer_51_heartbeat_contains_only_changed_fields() {
     assert_eq!(sent[0].subscribed_topic_names, Some(vec!["t".to_owned()]));
     let last = sent.last().expect("heartbeats");
     assert_eq!((&last.subscribed_topic_names, &last.topic_partitions), (&None, &None));
-    assert!((10..15).contains(&sent.len()), "consumer_52: the coordinator sets the interval: {}", sent.len());
+    assert!(
+        (10..15).contains(&sent.len()),
+        "consumer_52: the coordinator sets the interval: {}",
+        sent.len()
+    );
     let deadline = world.members[0].harness.now + secs(1);
     world.members[0].handle.close(deadline);
     world.members[0].polls = false;
     world.run(secs(1));
-    let last: ConsumerGroupHeartbeatRequest =
-        world.members[0].harness.peer.asked(ApiKey::ConsumerGroupHeartbeat).pop().expect("one").decode();
+    let last: ConsumerGroupHeartbeatRequest = world.members[0]
+        .harness
+        .peer
+        .asked(ApiKey::ConsumerGroupHeartbeat)
+        .pop()
+        .expect("one")
+        .decode();
     assert_eq!(last.member_epoch, -1, "consumer_59");
 }
 
-/// Members join, leave, stall, rewind and fail, and the coordinator moves. Members that commit in transactions also seek, and their topic
-/// is recreated. No partition may have two owners, and each record must be read.
+/// Members join, leave, stall, rewind and fail, and the coordinator moves. Members that commit in
+/// transactions also seek, and their topic is recreated. No partition may have two owners, and each
+/// record must be read.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn consumer_43_random_groups_skip_no_record() {
@@ -627,7 +678,8 @@ fn consumer_43_random_groups_skip_no_record() {
         let (set, has_sessions) = kinds[seed as usize % kinds.len()];
         let add_member = if has_sessions { World::add_session } else { World::add };
         add_member(&mut world, set);
-        // A rebalance restarts a partition that is stuck, which would hide that. So some sessions stay alone.
+        // A rebalance restarts a partition that is stuck, which would hide that. So some sessions
+        // stay alone.
         let members_max = if has_sessions { chance.random_range(1..=2) } else { 4 };
         for _ in 0..30 {
             let member = chance.random_range(0..world.members.len());

@@ -1,4 +1,5 @@
-//! What the driver does about a processor whose calls hang or whose task stands still, and what a probe is told.
+//! What the driver does about a processor whose calls hang or whose task stands still, and what a
+//! probe is told.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +7,9 @@ use std::time::Duration;
 use milena_core::consumer::processing::ProcessorState::{
     Starting, Stopped, Stuck, WaitingForDependency, Working,
 };
-use milena_core::consumer::processing::{CallLimits, OffsetRange, ProcessorWatch, StatusReport, WaitCause};
+use milena_core::consumer::processing::{
+    CallLimits, OffsetRange, ProcessorWatch, StatusReport, WaitCause,
+};
 use milena_core::time::Instant;
 
 use super::*;
@@ -16,7 +19,8 @@ use crate::warnings::refuse_partitions;
 const MAX_POLL_INTERVAL: Duration = Duration::from_mins(5);
 const PROTOCOLS: [(&str, &str); 2] = [COOPERATIVE, ASSIGNED];
 
-/// A member with a processor. Its polls continue whatever the processor's task does, like the poll in which a real processor always waits.
+/// A member with a processor. Its polls continue whatever the processor's task does, like the poll
+/// in which a real processor always waits.
 struct Watched {
     world: World,
     watch: Arc<ProcessorWatch>,
@@ -29,9 +33,10 @@ impl Watched {
         let watch = Arc::clone(world.members[0].handle.processor_watch());
         let mut watched = Self { world, watch };
 
-        watched
-            .watch
-            .begin_run(CallLimits { handler_timeout, max_poll_interval: MAX_POLL_INTERVAL }, watched.now());
+        watched.watch.begin_run(
+            CallLimits { handler_timeout, max_poll_interval: MAX_POLL_INTERVAL },
+            watched.now(),
+        );
         assert_eq!(watched.status().state, Starting);
         watched.world.settle();
         assert_eq!(watched.status().state, Working);
@@ -83,7 +88,11 @@ fn processor_22_long_call_causes_a_warning_each_minute_and_shows_what_it_waits_f
         watched.run(2);
         assert_eq!((watched.status().state, warnings.0.lock().len()), (when_slow, 1), "{cause:?}");
         watched.run(290);
-        assert_eq!((watched.status().state, watched.status().since), (when_overdue, began_at), "{cause:?}");
+        assert_eq!(
+            (watched.status().state, watched.status().since),
+            (when_overdue, began_at),
+            "{cause:?}"
+        );
 
         let logged = warnings.0.lock().clone();
         let names_records =
@@ -91,7 +100,11 @@ fn processor_22_long_call_causes_a_warning_each_minute_and_shows_what_it_waits_f
         assert!(logged.len() == 5 && logged.iter().all(names_records), "{logged:?}");
 
         watched.watch.end_call(0, watched.now());
-        assert_eq!((watched.status().state, watched.world.members[0].lost()), (Working, 0), "{cause:?}");
+        assert_eq!(
+            (watched.status().state, watched.world.members[0].lost()),
+            (Working, 0),
+            "{cause:?}"
+        );
     }
 }
 
@@ -137,7 +150,11 @@ fn processor_24_member_stays_outside_of_its_group_while_a_call_blocks_the_thread
         for time in [secs(2), secs(100)] {
             watched.world.run(time);
             assert!(!watched.world.members[0].handle.is_member(), "{protocol:?}");
-            assert_eq!((watched.status().state, watched.world.members[0].lost()), (Stuck, 1), "{protocol:?}");
+            assert_eq!(
+                (watched.status().state, watched.world.members[0].lost()),
+                (Stuck, 1),
+                "{protocol:?}"
+            );
         }
         let logged = warnings.0.lock().clone();
         let names_call =
@@ -147,7 +164,11 @@ fn processor_24_member_stays_outside_of_its_group_while_a_call_blocks_the_thread
         (0..2).for_each(|index| watched.watch.end_call(index, watched.now()));
         assert_eq!(watched.status().state, WaitingForDependency, "{protocol:?}");
         watched.run(10);
-        assert_eq!((watched.status().state, watched.world.sizes()), (Working, vec![2]), "{protocol:?}");
+        assert_eq!(
+            (watched.status().state, watched.world.sizes()),
+            (Working, vec![2]),
+            "{protocol:?}"
+        );
     }
 }
 

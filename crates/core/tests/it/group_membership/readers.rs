@@ -54,11 +54,15 @@ fn field_29_waiting_for_a_partition_handles_no_records() {
 /// The group has committed nothing, and a second reset to the end would skip the records.
 #[test]
 fn dropped_reader_is_replaced_at_its_start_with_a_backoff() {
-    let mut world = with_reader(&[("enable.auto.commit", "false"), ("auto.offset.reset", "latest")]);
+    let mut world =
+        with_reader(&[("enable.auto.commit", "false"), ("auto.offset.reset", "latest")]);
     for pause in [100, 200, 400, 800, 1_000, 1_000] {
         assert_eq!(read(&mut world), Some(5));
         drop_reader(&world);
-        assert_eq!((world.run_until(secs(2), needs_reader), read(&mut world)), (ms(pause), Some(0)));
+        assert_eq!(
+            (world.run_until(secs(2), needs_reader), read(&mut world)),
+            (ms(pause), Some(0))
+        );
     }
 }
 
@@ -79,8 +83,11 @@ fn field_31_reader_of_a_lost_partition_cannot_commit() {
     world.refuse(ApiKey::Heartbeat, ErrorCode::ILLEGAL_GENERATION, 1);
     world.run(secs(5));
     let member = &world.members[0];
-    let pending =
-        member.handle.commit(CommitScope::Partition(partition(0)), CommitMode::Sync, member.harness.now);
+    let pending = member.handle.commit(
+        CommitScope::Partition(partition(0)),
+        CommitMode::Sync,
+        member.harness.now,
+    );
     assert!(is_not_owned(&outcome(&mut world, pending)));
     drop_reader(&world);
     world.run_until(secs(1), needs_reader);
@@ -95,8 +102,11 @@ fn consumer_81_next_reader_starts_at_the_confirmed_commit() {
         let mut world = with_reader(&[("enable.auto.commit", auto_commit)]);
         world.refuse(ApiKey::OffsetCommit, ErrorCode::OFFSET_METADATA_TOO_LARGE, is_refused.into());
         let member = &world.members[0];
-        let pending =
-            member.handle.commit(CommitScope::Partition(partition(0)), CommitMode::Sync, member.harness.now);
+        let pending = member.handle.commit(
+            CommitScope::Partition(partition(0)),
+            CommitMode::Sync,
+            member.harness.now,
+        );
         assert_eq!(outcome(&mut world, pending).is_err(), is_refused);
         drop_reader(&world);
         world.run_until(secs(1), needs_reader);

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use milena_core::cluster::TopicPartition;
 use milena_core::consumer::StartAt;
 use milena_core::consumer::group::TopicSelection;
-use milena_protocol::messages::{OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest};
+use milena_protocol::messages::{
+    OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+};
 
 use super::*;
 use crate::support::Reply;
@@ -45,14 +47,20 @@ fn consumer_04_pattern_follows_new_and_deleted_topics() {
     world.peer().cluster.create("t-internal", &[1]).internal = true;
     world.peer().cluster.create("other", &[1]);
     // The request in flight does not ask for all topics.
-    world.members[0].harness.run_until(secs(1), |harness| harness.peer.count(ApiKey::Metadata) == 1);
-    world.members[0].handle.select(Some(TopicSelection::Matching(Arc::new(|topic| topic.starts_with('t')))));
+    world.members[0]
+        .harness
+        .run_until(secs(1), |harness| harness.peer.count(ApiKey::Metadata) == 1);
+    world.members[0]
+        .handle
+        .select(Some(TopicSelection::Matching(Arc::new(|topic| topic.starts_with('t')))));
     world.settle();
     assert_eq!(world.group().generation, 1, "the first join has the topics");
     world.peer().cluster.create("t2", &[1]);
     world.run_until(secs(5), |world| world.sizes() == [3]);
     world.peer().cluster.topics.remove("t");
-    world.run_until(secs(10), |world| world.members[0].owned.iter().eq([&TopicPartition::new("t2", 0)]));
+    world.run_until(secs(10), |world| {
+        world.members[0].owned.iter().eq([&TopicPartition::new("t2", 0)])
+    });
 }
 
 #[test]
@@ -63,7 +71,10 @@ fn consumer_04_pattern_for_the_broker_is_sent_as_text() {
     world.members[0].handle.select(Some(TopicSelection::BrokerRegex("(".to_owned())));
     world.append(1);
     world.run(secs(2));
-    assert_eq!(world.sent::<ConsumerGroupHeartbeatRequest>()[0].subscribed_topic_regex.as_deref(), Some("("));
+    assert_eq!(
+        world.sent::<ConsumerGroupHeartbeatRequest>()[0].subscribed_topic_regex.as_deref(),
+        Some("(")
+    );
     assert_eq!(world.members[0].read[&partition(0)], [0]);
 }
 
@@ -84,7 +95,11 @@ fn consumer_05_assign_commits_first_without_membership() {
     assign(&world, 1);
     assign(&world, 0);
     world.run(secs(2));
-    assert_eq!(world.members[0].read[&partition(0)], [0, 1, 2, 3, 4], "the look-up waits for the commit");
+    assert_eq!(
+        world.members[0].read[&partition(0)],
+        [0, 1, 2, 3, 4],
+        "the look-up waits for the commit"
+    );
     assert_eq!(world.members[0].handle.consumer().position(&partition(0)), Some(5));
     let commit: OffsetCommitRequest = world.last_sent();
     assert_eq!(
@@ -100,7 +115,11 @@ fn consumer_07_pause_survives_only_if_the_partition_is_kept() {
         let mut world = World::of_one(2, &[set, &[("max.poll.interval.ms", "5000")]].concat());
         (0..2).for_each(|id| assert!(world.members[0].handle.consumer().pause(&partition(id))));
         world.run(secs(10));
-        assert_eq!(world.members[0].lost(), 0, "consumer_06: polls of paused partitions keep the membership");
+        assert_eq!(
+            world.members[0].lost(),
+            0,
+            "consumer_06: polls of paused partitions keep the membership"
+        );
         world.add(set);
         world.run_until(secs(10), |world| world.sizes() == [1, 1]);
         assert_eq!(world.members[0].handle.consumer().paused().len(), paused, "{set:?}");
@@ -116,7 +135,11 @@ fn consumer_09_seek_overrides_committed_offset_and_reset() {
     world.enter_callback();
     assert!(world.members[0].handle.consumer().seek(&partition(0), StartAt::Offset(7)));
     world.run(secs(2));
-    assert_eq!(world.peer().count(ApiKey::Fetch), 0, "consumer_69: not before the callback has returned");
+    assert_eq!(
+        world.peer().count(ApiKey::Fetch),
+        0,
+        "consumer_69: not before the callback has returned"
+    );
     world.members[0].polls = true;
     world.run(secs(2));
     assert_eq!([0, 1, 2].map(|id| world.members[0].read[&partition(id)][0]), [7, 3, 0]);
@@ -194,9 +217,14 @@ fn consumer_74_denied_group_is_named_and_recovers() {
         world.add(&[]);
         world.run(secs(20));
         let errors = world.members[0].errors.iter().map(ToString::to_string);
-        let error =
-            errors.chain(world.members[0].failed.iter().map(ToString::to_string)).next().expect("an error");
-        assert!(error.contains("group `g`") && error.contains("GROUP_AUTHORIZATION_FAILED"), "{error}");
+        let error = errors
+            .chain(world.members[0].failed.iter().map(ToString::to_string))
+            .next()
+            .expect("an error");
+        assert!(
+            error.contains("group `g`") && error.contains("GROUP_AUTHORIZATION_FAILED"),
+            "{error}"
+        );
         assert_eq!(world.group().committed[&partition(0)], 1, "{api}");
     }
 }

@@ -22,13 +22,17 @@ fn consumer_39_member_without_coordinator_loses_its_partitions() {
         world.settle();
         world.run(secs(60));
         let member = &world.members[0];
-        assert_eq!((&member.read[&partition(0)], member.lost(), member.errors.len()), (&vec![0, 1], 1, 0));
+        assert_eq!(
+            (&member.read[&partition(0)], member.lost(), member.errors.len()),
+            (&vec![0, 1], 1, 0)
+        );
     }
 }
 
 #[test]
 fn consumer_37_long_load_of_the_coordinator_costs_no_partitions() {
-    for (set, api) in [(COOPERATIVE, ApiKey::Heartbeat), (ASSIGNED, ApiKey::ConsumerGroupHeartbeat)] {
+    for (set, api) in [(COOPERATIVE, ApiKey::Heartbeat), (ASSIGNED, ApiKey::ConsumerGroupHeartbeat)]
+    {
         let mut world = World::of_one(1, &[set]);
         world.refuse(api, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, 1_000);
         world.run(secs(100));
@@ -50,7 +54,8 @@ fn consumer_40_stream_counts_as_a_poll_only_while_it_is_polled() {
     assert_eq!(world.peer().count(ApiKey::LeaveGroup), 1);
 }
 
-/// A member with fetched records, whose process has stood still for this time. Its driver has not run since.
+/// A member with fetched records, whose process has stood still for this time. Its driver has not
+/// run since.
 fn frozen(set: (&str, &str), time: Duration, has_heartbeat_in_flight: bool) -> World {
     let mut world = World::of_one(1, &[set, ("max.poll.records", "1")]);
     world.members[0].polls = false;
@@ -60,7 +65,9 @@ fn frozen(set: (&str, &str), time: Duration, has_heartbeat_in_flight: bool) -> W
     if has_heartbeat_in_flight {
         harness.peer.requests.clear();
         harness.run_until(secs(5), |harness| {
-            harness.peer.count(ApiKey::Heartbeat) + harness.peer.count(ApiKey::ConsumerGroupHeartbeat) == 1
+            harness.peer.count(ApiKey::Heartbeat)
+                + harness.peer.count(ApiKey::ConsumerGroupHeartbeat)
+                == 1
         });
     }
     harness.now += time;
@@ -72,7 +79,9 @@ fn frozen(set: (&str, &str), time: Duration, has_heartbeat_in_flight: bool) -> W
 /// The response to a heartbeat from before the freeze proves nothing.
 #[test]
 fn consumer_98_frozen_member_returns_no_lost_records() {
-    for (set, in_flight) in [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)] {
+    for (set, in_flight) in
+        [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)]
+    {
         let mut world = frozen(set, secs(46), in_flight);
         let member = &mut world.members[0];
         let event = (0..100).find_map(|_| {
@@ -81,13 +90,18 @@ fn consumer_98_frozen_member_returns_no_lost_records() {
                 None
             })
         });
-        assert!(matches!(event, Some(GroupEvent::Rebalance(RebalanceEvent::Lost(_)))), "{set:?}: {event:?}");
+        assert!(
+            matches!(event, Some(GroupEvent::Rebalance(RebalanceEvent::Lost(_)))),
+            "{set:?}: {event:?}"
+        );
     }
 }
 
 #[test]
 fn consumer_98_next_heartbeat_ends_the_wait_after_a_freeze() {
-    for (set, in_flight) in [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)] {
+    for (set, in_flight) in
+        [(COOPERATIVE, false), (COOPERATIVE, true), (ASSIGNED, false), (ASSIGNED, true)]
+    {
         let mut world = frozen(set, secs(43), in_flight);
         assert!(world.members[0].poll_once().is_none());
         let member = &mut world.members[0];
@@ -113,7 +127,9 @@ fn consumer_98_freeze_takes_back_the_records_of_a_stream() {
     member.harness.turn_at(member.harness.now + secs(43));
     assert!(!polled.origin.advance_stream(2));
     world.run(ms(100));
-    assert!(matches!(world.members[0].poll_once(), Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1));
+    assert!(
+        matches!(world.members[0].poll_once(), Some(GroupEvent::Fetched(Ok(rest))) if rest.from == 1)
+    );
 }
 
 #[test]
@@ -129,7 +145,8 @@ fn consumer_98_silent_coordinator_does_not_stop_the_records() {
     }
 }
 
-/// A member that has reached no broker for 20 s. Only the leader of its new records accepts connections again.
+/// A member that has reached no broker for 20 s. Only the leader of its new records accepts
+/// connections again.
 fn after_an_outage() -> World {
     let mut world = World::of_one(1, &[ASSIGNED]);
     for broker in world.peer().brokers.values_mut() {
@@ -150,7 +167,11 @@ fn consumer_99_records_wait_for_a_heartbeat_after_an_outage() {
     for is_removed in [false, true] {
         let mut world = after_an_outage();
         assert!(world.members[0].read.is_empty());
-        world.refuse(ApiKey::ConsumerGroupHeartbeat, ErrorCode::UNKNOWN_MEMBER_ID, usize::from(is_removed));
+        world.refuse(
+            ApiKey::ConsumerGroupHeartbeat,
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            usize::from(is_removed),
+        );
         world.peer().broker(2).reach = Reach::Accepts;
         world.run(secs(20));
         let member = &world.members[0];

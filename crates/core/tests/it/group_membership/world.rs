@@ -44,9 +44,11 @@ pub struct Member {
     /// Whether the application commits all its records in the `revoked` callback.
     pub commits_when_revoked: bool,
     callback_commit: Option<PendingCommit>,
-    /// The group that gets the member's transactions, if the application works like a `TransactSession`.
+    /// The group that gets the member's transactions, if the application works like a
+    /// `TransactSession`.
     transacts_with: Option<Arc<Mutex<FakeGroup>>>,
-    /// The ids of the topics that [`World::recreate_topic`] has deleted. Their records are not in `read`.
+    /// The ids of the topics that [`World::recreate_topic`] has deleted. Their records are not in
+    /// `read`.
     deleted_topics: Vec<Uuid>,
     pub is_alive: bool,
 }
@@ -83,7 +85,8 @@ impl World {
         number
     }
 
-    /// Like [`add`](Self::add), but the application commits in transactions. Only for the classic protocol.
+    /// Like [`add`](Self::add), but the application commits in transactions. Only for the classic
+    /// protocol.
     pub fn add_session(&mut self, set: &[(&str, &str)]) -> usize {
         let number = self.add(&[set, &[("enable.auto.commit", "false")]].concat());
         self.members[number].handle.convert(Handling::Transaction);
@@ -118,7 +121,8 @@ impl World {
         self.sent().pop().expect("a request")
     }
 
-    /// Lets the first member poll until a callback is due. It stays in the callback until its `polls` is set again.
+    /// Lets the first member poll until a callback is due. It stays in the callback until its
+    /// `polls` is set again.
     pub fn enter_callback(&mut self) -> RebalanceEvent {
         self.members[0].polls = false;
         let mut event = None;
@@ -134,8 +138,10 @@ impl World {
     pub fn add_unsubscribed(&mut self, set: &[(&str, &str)]) -> usize {
         let number = self.members.len();
         let mut peer = Peer::new(3);
-        let deleted_topics = self.members.first().map_or(Vec::new(), |first| first.deleted_topics.clone());
-        // Each member has its own copy of the cluster, in which the id of a topic is its serial number.
+        let deleted_topics =
+            self.members.first().map_or(Vec::new(), |first| first.deleted_topics.clone());
+        // Each member has its own copy of the cluster, in which the id of a topic is its serial
+        // number.
         for _ in 0..=deleted_topics.len() {
             peer.cluster.create("t", &vec![1; self.partitions]);
         }
@@ -163,7 +169,8 @@ impl World {
         set.iter().for_each(|(key, value)| settings.set(key, value).expect("a valid setting"));
         settings.validate().expect("settings that go together");
         let seed = 7 + u64::try_from(number).expect("few members");
-        let (engine, handle) = ConsumerEngine::new_member(&settings, WallClock::starting_at(0), seed, START);
+        let (engine, handle) =
+            ConsumerEngine::new_member(&settings, WallClock::starting_at(0), seed, START);
         let mut harness = Harness::new(engine, peer);
         if let Some(other) = self.members.iter().max_by_key(|member| member.harness.now) {
             let late = other.harness.now - harness.now;
@@ -206,7 +213,11 @@ impl World {
 
     /// Advances the time until the condition is true.
     #[track_caller]
-    pub fn run_until(&mut self, limit: Duration, mut condition: impl FnMut(&mut Self) -> bool) -> Duration {
+    pub fn run_until(
+        &mut self,
+        limit: Duration,
+        mut condition: impl FnMut(&mut Self) -> bool,
+    ) -> Duration {
         let mut waited = Duration::ZERO;
         while !condition(self) {
             assert!(
@@ -235,7 +246,8 @@ impl World {
     pub fn settle(&mut self) {
         self.run_until(secs(60), |world| {
             let owned: usize = world.alive().map(|member| member.owned.len()).sum();
-            owned == world.partitions && world.alive().all(|member| !member.handle.owned().is_empty())
+            owned == world.partitions
+                && world.alive().all(|member| !member.handle.owned().is_empty())
         });
         self.check_owners();
     }
@@ -305,10 +317,15 @@ impl Member {
         if let Ok(transaction) = self.handle.transaction_offsets()
             && transaction.generation == group.generation
             && group.members.contains_key(&transaction.member_id)
-            && !transaction.offsets.iter().any(|offset| self.deleted_topics.contains(&offset.topic_id))
+            && !transaction
+                .offsets
+                .iter()
+                .any(|offset| self.deleted_topics.contains(&offset.topic_id))
         {
             let offsets = &transaction.offsets;
-            group.committed.extend(offsets.iter().map(|offset| (offset.partition.clone(), offset.offset)));
+            group
+                .committed
+                .extend(offsets.iter().map(|offset| (offset.partition.clone(), offset.offset)));
             (transaction.on_commit)(offsets);
         } else {
             // The handle refuses the rewind of a session, unless it comes from a `TransactLoop`.
@@ -336,7 +353,9 @@ impl Member {
                     result.expect("the member may still commit");
                 }
                 match &event {
-                    RebalanceEvent::Assigned(partitions) => self.owned.extend(partitions.iter().cloned()),
+                    RebalanceEvent::Assigned(partitions) => {
+                        self.owned.extend(partitions.iter().cloned())
+                    }
                     RebalanceEvent::Revoked(partitions) | RebalanceEvent::Lost(partitions) => {
                         self.owned.retain(|owned| !partitions.contains(owned));
                     }
@@ -344,9 +363,14 @@ impl Member {
                 self.handle.complete_rebalance_event(&event, true);
                 self.events.push(event);
             }
-            GroupEvent::Fetched(Ok(fetched)) if self.deleted_topics.contains(&fetched.topic_id) => {}
+            GroupEvent::Fetched(Ok(fetched)) if self.deleted_topics.contains(&fetched.topic_id) => {
+            }
             GroupEvent::Fetched(Ok(fetched)) => {
-                assert!(self.owned.contains(&fetched.partition), "{} is not owned", fetched.partition);
+                assert!(
+                    self.owned.contains(&fetched.partition),
+                    "{} is not owned",
+                    fetched.partition
+                );
                 let read = self.read.entry(fetched.partition.clone()).or_default();
                 read.extend(fetched.from..fetched.next_offset);
             }
@@ -375,7 +399,9 @@ impl Member {
     }
 
     pub fn subscribe(&self, topics: &[&str]) {
-        self.handle.select(Some(TopicSelection::Names(topics.iter().map(|topic| (*topic).into()).collect())));
+        self.handle.select(Some(TopicSelection::Names(
+            topics.iter().map(|topic| (*topic).into()).collect(),
+        )));
     }
 
     pub fn close(&self, timeout: Duration) {
@@ -385,7 +411,8 @@ impl Member {
     /// Polls once, without waiting.
     pub fn poll_once(&self) -> Option<GroupEvent> {
         self.handle.begin_poll(None);
-        let polled = self.handle.poll_event(&mut Context::from_waker(Waker::noop()), self.harness.now);
+        let polled =
+            self.handle.poll_event(&mut Context::from_waker(Waker::noop()), self.harness.now);
         self.handle.end_poll(self.harness.now);
         if let Poll::Ready(event) = polled { event } else { None }
     }

@@ -1,4 +1,5 @@
-//! Both sides of the Sender's decisions: when it repeats a batch, with which sequence, and to which broker.
+//! Both sides of the Sender's decisions: when it repeats a batch, with which sequence, and to which
+//! broker.
 
 use std::time::Duration;
 
@@ -29,7 +30,9 @@ fn last_sequence(test: &Test) -> (i16, i32) {
 
 #[test]
 fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
-    for (first, is_written) in [(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS), true), (Fault::Lose, false)] {
+    for (first, is_written) in
+        [(Fault::Refuse(ErrorCode::NOT_ENOUGH_REPLICAS), true), (Fault::Lose, false)]
+    {
         let mut test = Test::warm(config(), 1, &[1, 1]);
         test.fault(Fault::Refuse(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
         let bumps = test.send(1, "bumps the epoch");
@@ -46,7 +49,8 @@ fn batch_of_an_old_epoch_is_renumbered_unless_it_is_in_doubt() {
 fn unknown_producer_with_a_whole_log_starts_a_new_sequence() {
     let mut test = Test::warm(config(), 1, &[1]);
     let error_code = ErrorCode::UNKNOWN_PRODUCER_ID;
-    let response = PartitionProduceResponse { error_code, log_start_offset: 0, ..Default::default() };
+    let response =
+        PartitionProduceResponse { error_code, log_start_offset: 0, ..Default::default() };
     test.fault(Fault::ResponseFrame(Box::new(response)));
     let delivery = test.send(0, "a");
     test.outcome(delivery).expect("written");
@@ -83,7 +87,8 @@ fn lost_connections_use_up_the_retries() {
     }
 }
 
-/// The leader may have forgotten the producer meanwhile, and would then accept the second batch without the first.
+/// The leader may have forgotten the producer meanwhile, and would then accept the second batch
+/// without the first.
 #[test]
 fn idempotence_34_repeated_batch_is_sent_alone() {
     let mut test = Test::warm(patient(), 1, &[1]);
@@ -119,9 +124,13 @@ fn gap_before_a_batch_in_doubt_needs_a_second_broker() {
 
 #[test]
 fn batch_in_flight_moves_only_to_a_newer_leader() {
-    for (leader, epoch, retries, brokers) in
-        [(2, 1, 9, &[1, 2][..]), (1, 1, 9, &[1]), (2, 0, 9, &[1]), (2, 1, 1, &[1, 2]), (2, 1, 0, &[1])]
-    {
+    for (leader, epoch, retries, brokers) in [
+        (2, 1, 9, &[1, 2][..]),
+        (1, 1, 9, &[1]),
+        (2, 0, 9, &[1]),
+        (2, 1, 1, &[1, 2]),
+        (2, 1, 0, &[1]),
+    ] {
         let mut test = Test::warm(ProducerConfig { retries, ..config() }, 2, &[1, 2]);
         test.fault(Fault::Swallow);
         let _delivery = test.send_now(0, "a");
@@ -175,7 +184,10 @@ fn keyless_records_avoid_a_slow_broker_as_configured() {
         };
         let _before_the_timeout = (0..50).filter(&mut send).count();
         let count = (0..300).filter(&mut send).count();
-        assert!(expected.contains(&count), "{count} of 300 with {partitioner_adaptive}, {timeout} ms");
+        assert!(
+            expected.contains(&count),
+            "{count} of 300 with {partitioner_adaptive}, {timeout} ms"
+        );
     }
 }
 
@@ -190,12 +202,16 @@ fn accumulator_63_requests_with_many_topics_are_full_but_fit() {
         }
         let known: Vec<_> = names.iter().map(|name| test.topic_named(name)).collect();
         test.harness.peer.requests.clear();
-        let places = known.iter().flat_map(|topic| (0..partitions).map(move |partition| (topic, partition)));
+        let places =
+            known.iter().flat_map(|topic| (0..partitions).map(move |partition| (topic, partition)));
         let sent = places.map(|(topic, partition)| test.send_to(topic, partition, "v")).collect();
         assert!(test.outcomes(sent).iter().all(Result::is_ok));
         let sizes: Vec<usize> =
             test.harness.peer.asked(ApiKey::Produce).iter().map(|it| it.body.len()).collect();
-        assert!(sizes[0] > 1_250 && sizes.iter().all(|size| *size < 1_480), "{topics} topics: {sizes:?}");
+        assert!(
+            sizes[0] > 1_250 && sizes.iter().all(|size| *size < 1_480),
+            "{topics} topics: {sizes:?}"
+        );
     }
 }
 
@@ -206,7 +222,8 @@ fn batches_are_compressed_in_groups_by_at_most_eight_jobs() {
         let mut test = Test::warm(config, 1, &[1; 13]);
         let topic = test.topic();
         let mut start_jobs = |partitions: std::ops::Range<i32>, size| {
-            partitions.for_each(|partition| drop(test.send_to(&topic, partition, &"v".repeat(size))));
+            partitions
+                .for_each(|partition| drop(test.send_to(&topic, partition, &"v".repeat(size))));
             test.harness.engine.poll(test.harness.now);
             let commands = std::iter::from_fn(|| test.harness.engine.poll_command());
             commands.filter(|command| matches!(command, Command::Run(_))).collect::<Vec<_>>()

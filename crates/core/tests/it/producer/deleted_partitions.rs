@@ -22,12 +22,13 @@ fn with_smaller_topic(test: &Test) -> FakeCluster {
     cluster
 }
 
-/// Queues a record for partition 1, and lets the producer believe that the topic is deleted. It then accepts the next id that it sees.
-/// Returns the record, and the cluster with the topic.
+/// Queues a record for partition 1, and lets the producer believe that the topic is deleted. It
+/// then accepts the next id that it sees. Returns the record, and the cluster with the topic.
 fn queue_for_a_missing_topic(test: &mut Test) -> (Delivery, FakeCluster) {
     let (delivery, before) = (test.send(1, "a"), test.harness.peer.cluster.clone());
     test.harness.peer.cluster.topics.clear();
-    test.harness.run_until(secs(10), |harness| harness.engine.metadata().cluster().topic("t").is_none());
+    test.harness
+        .run_until(secs(10), |harness| harness.engine.metadata().cluster().topic("t").is_none());
     (delivery, before)
 }
 
@@ -57,7 +58,10 @@ fn metadata_72_record_without_a_response_fails_as_possibly_written() {
     test.harness.peer.cluster.create("t", &[1]);
     let mut queued = test.send(1, "b");
     test.harness.advance(secs(3));
-    assert_eq!([in_doubt.result(), queued.result()], [Some(Err(deleted(1))), Some(Err(deleted(1)))]);
+    assert_eq!(
+        [in_doubt.result(), queued.result()],
+        [Some(Err(deleted(1))), Some(Err(deleted(1)))]
+    );
     assert_eq!([in_doubt.maybe_written(), queued.maybe_written()], [true, false]);
 }
 
@@ -71,7 +75,9 @@ fn metadata_72_one_outdated_response_fails_no_record() {
             let known = outdated.take().unwrap_or_else(|| cluster.clone());
             request.respond(&known.metadata(&request.decode()))
         });
-        test.harness.run_until(secs(10), |harness| harness.engine.metadata().cluster().topic("t").is_some());
+        test.harness.run_until(secs(10), |harness| {
+            harness.engine.metadata().cluster().topic("t").is_some()
+        });
         assert_eq!(test.topic().partitions.len(), 1, "the view has accepted the outdated response");
         test.harness.peer.cluster = before;
         test.outcome(delivery).expect("the partition exists");

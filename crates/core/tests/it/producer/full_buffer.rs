@@ -31,7 +31,10 @@ impl PendingSend {
         }
         let record = Record::to("t").partition(self.partition).value(&self.value);
         let topic = test.topic();
-        self.wait = match test.shared.append(&topic, &record, 1, test.harness.now, memory).expect("accepted")
+        self.wait = match test
+            .shared
+            .append(&topic, &record, 1, test.harness.now, memory)
+            .expect("accepted")
         {
             Append::Appended(_) => None,
             Append::NeedsMemory(wait) => Some(wait),
@@ -63,14 +66,17 @@ fn accumulator_28_record_does_not_overtake_one_that_waits_for_memory() {
     }
 }
 
-/// `try_send` gives up its wait at once, so the Sender never sees a waiter. The refusal itself must make a batch ready.
+/// `try_send` gives up its wait at once, so the Sender never sees a waiter. The refusal itself must
+/// make a batch ready.
 #[test]
 fn accumulator_22_caller_that_never_waits_is_not_refused_for_all_of_linger() {
-    let config = ProducerConfig { buffer_memory: 1 << 20, batch_size: 100_000, linger: secs(1), ..config() };
+    let config =
+        ProducerConfig { buffer_memory: 1 << 20, batch_size: 100_000, linger: secs(1), ..config() };
     let mut test = Test::warm(config, 1, &[1; 40]);
     for number in 0..6_000 {
         let deadline = test.harness.now + ms(100);
-        let attempt = || PendingSend { value: "x".repeat(1_000), partition: number % 40, wait: None };
+        let attempt =
+            || PendingSend { value: "x".repeat(1_000), partition: number % 40, wait: None };
         while !attempt().poll(&mut test) {
             assert!(test.harness.now < deadline, "record {number} is still refused");
             test.harness.advance(ms(1));

@@ -1,4 +1,5 @@
-//! When batches are sent, and what that costs in turns of the driver, jobs and requests: accumulator_76 to accumulator_79.
+//! When batches are sent, and what that costs in turns of the driver, jobs and requests:
+//! accumulator_76 to accumulator_79.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ const fn micros(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// A producer whose driver has a turn only for its signal, an event or its timer, like the real one.
+/// A producer whose driver has a turn only for its signal, an event or its timer, like the real
+/// one.
 struct Driven {
     test: Test,
     /// How often a caller has woken the driver.
@@ -30,7 +32,8 @@ impl Driven {
         test.harness.peer.latency = round_trip;
         let flush = test.shared.flush();
         test.warm_up(leaders.len().min(3));
-        // Small limits for a request would make its content depend on the order of the partitions (accumulator_60).
+        // Small limits for a request would make its content depend on the order of the partitions
+        // (accumulator_60).
         for partition in (0..).take(leaders.len().min(2)) {
             let delivery = test.send(partition, &"x".repeat(20_000));
             test.outcome(delivery).expect("written");
@@ -41,7 +44,8 @@ impl Driven {
         Self::counting_from_now(test)
     }
 
-    /// Gets an acknowledgement for each partition, because an idle one has only one batch in flight at first (idempotence_61).
+    /// Gets an acknowledgement for each partition, because an idle one has only one batch in flight
+    /// at first (idempotence_61).
     fn after_a_record(mut self, partitions: i32) -> Self {
         let flush = self.test.shared.flush();
         let deliveries = (0..partitions).map(|partition| self.queue(partition, 10)).collect();
@@ -94,10 +98,12 @@ impl Driven {
         self.test.harness.now
     }
 
-    /// The time, the partition and the number of records of each batch that a broker has got, sorted.
+    /// The time, the partition and the number of records of each batch that a broker has got,
+    /// sorted.
     fn batches(&self) -> Vec<(Instant, i32, i32)> {
         let produced = self.test.produced().into_iter();
-        let mut batches: Vec<_> = produced.map(|it| (it.at, it.partition, it.header.record_count)).collect();
+        let mut batches: Vec<_> =
+            produced.map(|it| (it.at, it.partition, it.header.record_count)).collect();
         batches.sort_unstable();
         batches
     }
@@ -115,14 +121,15 @@ fn with_linger(linger: Duration, compression: Compression) -> ProducerConfig {
     ProducerConfig { linger, compression, ..config() }
 }
 
-/// The model is a driver that has a turn after each record. Jobs take no time here, because a batch whose linger time ends during a job may
-/// be noticed only at the end of that job.
+/// The model is a driver that has a turn after each record. Jobs take no time here, because a batch
+/// whose linger time ends during a job may be noticed only at the end of that job.
 #[test]
 fn accumulator_76_batches_leave_as_if_each_record_woke_the_driver() {
     let play = |seed: u64, is_always_woken: bool| {
         let mut rng = SmallRng::seed_from_u64(seed);
         let linger = ms([0, 1, 5, 5, 30, 3_000][rng.random_range(0..6)]);
-        let mut config = with_linger(linger, [Compression::None, Compression::Lz4][rng.random_range(0..2)]);
+        let mut config =
+            with_linger(linger, [Compression::None, Compression::Lz4][rng.random_range(0..2)]);
         config.batch_size = 1_000;
         config.client.max_in_flight = rng.random_range(1..=5);
         let round_trip = micros([300, 7_000, 100_000][rng.random_range(0..3)]);
@@ -194,7 +201,8 @@ fn accumulator_78_awaited_batch_leaves_at_once_and_the_next_one_lingers() {
 #[test]
 fn accumulator_78_callers_share_the_next_request_without_waking_the_driver() {
     for compression in [Compression::None, Compression::Lz4] {
-        let mut driven = Driven::new(with_linger(secs(10), compression), &[1; 4], ms(2)).after_a_record(4);
+        let mut driven =
+            Driven::new(with_linger(secs(10), compression), &[1; 4], ms(2)).after_a_record(4);
         driven.test.harness.job_times = vec![micros(100)];
         let mut deliveries = Vec::new();
         for number in 0..100 {
@@ -203,7 +211,11 @@ fn accumulator_78_callers_share_the_next_request_without_waking_the_driver() {
         }
         driven.pass(ms(4));
 
-        assert!(deliveries.iter_mut().all(|delivery| delivery.result().is_some_and(|result| result.is_ok())));
+        assert!(
+            deliveries
+                .iter_mut()
+                .all(|delivery| delivery.result().is_some_and(|result| result.is_ok()))
+        );
         assert!(driven.test.produce_requests() <= 3, "{compression:?}: {:?}", driven.batches());
         assert!(driven.wakes <= 5, "{compression:?}: {} wakes for four partitions", driven.wakes);
     }
@@ -211,7 +223,8 @@ fn accumulator_78_callers_share_the_next_request_without_waking_the_driver() {
 
 #[test]
 fn accumulator_78_awaited_batch_waits_for_a_response_no_longer_than_linger_ms() {
-    let mut driven = Driven::new(with_linger(ms(5), Compression::None), &[1], ms(200)).after_a_record(1);
+    let mut driven =
+        Driven::new(with_linger(ms(5), Compression::None), &[1], ms(200)).after_a_record(1);
     let start = driven.now();
     let _first = driven.send_without_linger(0, 10);
     let _second = driven.send_without_linger(0, 10);
@@ -228,7 +241,8 @@ fn accumulator_79_no_record_waits_long_for_a_request_on_a_long_link() {
         let batches = driven.batches();
         let gaps: Vec<_> = batches.windows(2).map(|pair| pair[1].0 - pair[0].0).collect();
 
-        // The second request is not delayed, so the first round trip has one gap of up to twice the length.
+        // The second request is not delayed, so the first round trip has one gap of up to twice the
+        // length.
         let (first, later) = gaps.split_at(5);
         assert!(first.iter().all(|gap| *gap <= longest_gap * 2), "{round_trip:?}: {gaps:?}");
         assert!(later.iter().all(|gap| *gap <= longest_gap), "{round_trip:?}: {gaps:?}");
@@ -238,7 +252,8 @@ fn accumulator_79_no_record_waits_long_for_a_request_on_a_long_link() {
 #[test]
 fn accumulator_79_flush_and_a_linger_of_zero_are_not_paced() {
     for (linger, is_flushed) in [(ms(5), true), (Duration::ZERO, false)] {
-        let mut driven = Driven::new(with_linger(linger, Compression::None), &[1], ms(200)).after_a_record(1);
+        let mut driven =
+            Driven::new(with_linger(linger, Compression::None), &[1], ms(200)).after_a_record(1);
         let _flush = is_flushed.then(|| driven.test.shared.flush());
         driven.send_steadily(5, 1, ms(1));
         assert_eq!(driven.test.produce_requests(), 5, "linger.ms={linger:?}");

@@ -43,7 +43,8 @@ fn queue(test: &mut Test, numbers: Range<usize>, partitions: usize) -> Vec<Deliv
     numbers.map(send).collect()
 }
 
-/// Checks that the records are acknowledged, and in the log once and in order. Returns how long that took.
+/// Checks that the records are acknowledged, and in the log once and in order. Returns how long
+/// that took.
 #[track_caller]
 fn assert_delivered(test: &mut Test, sent: Vec<Delivery>, partitions: usize) -> Duration {
     let (count, started_at) = (sent.len(), test.harness.now);
@@ -59,8 +60,13 @@ fn assert_delivered(test: &mut Test, sent: Vec<Delivery>, partitions: usize) -> 
 fn assert_log_has(test: &mut Test, count: usize, partitions: usize) {
     for partition in 0..partitions {
         let values = test.values(partition as i32);
-        let numbers = values.iter().map(|value| value[..9].trim().parse::<usize>().expect("a number"));
-        assert!(numbers.eq((partition..count).step_by(partitions)), "{} in {partition}", values.len());
+        let numbers =
+            values.iter().map(|value| value[..9].trim().parse::<usize>().expect("a number"));
+        assert!(
+            numbers.eq((partition..count).step_by(partitions)),
+            "{} in {partition}",
+            values.len()
+        );
     }
 }
 
@@ -70,14 +76,18 @@ fn deliver(test: &mut Test, count: usize, partitions: usize) -> Duration {
     assert_delivered(test, sent, partitions)
 }
 
-/// Delivers the records, and checks that this takes hardly more time and bytes than the link needs for them.
+/// Delivers the records, and checks that this takes hardly more time and bytes than the link needs
+/// for them.
 #[track_caller]
 fn assert_link_is_used_well(test: &mut Test, rate: usize, count: usize, partitions: usize) {
     (test.harness.uplink.rate, test.harness.uplink.sent_bytes) = (Some(rate), 0);
     let connects = test.harness.peer.connects.len();
     let took = deliver(test, count, partitions);
     let (bytes, allowed) = (test.harness.uplink.sent_bytes, count * RECORD_BYTES * 105 / 100);
-    assert!(bytes < allowed && took < secs((allowed / rate + 1) as u64), "{bytes} bytes in {took:?}");
+    assert!(
+        bytes < allowed && took < secs((allowed / rate + 1) as u64),
+        "{bytes} bytes in {took:?}"
+    );
     assert_eq!(test.harness.peer.connects.len(), connects, "no further connection");
 }
 
@@ -109,7 +119,9 @@ fn accumulator_60_batches_double_with_each_round_trip() {
 
 #[test]
 fn accumulator_60_slow_link_delivers_all_records() {
-    for (rate, partitions, hides_progress) in [(25_000, 1, false), (25_000, 1, true), (200_000, 12, true)] {
+    for (rate, partitions, hides_progress) in
+        [(25_000, 1, false), (25_000, 1, true), (200_000, 12, true)]
+    {
         let mut test = Test::warm(config(), 1, &vec![1; partitions]);
         test.harness.uplink.hides_progress = hides_progress;
         assert_link_is_used_well(&mut test, rate, 1_000, partitions);
@@ -118,7 +130,8 @@ fn accumulator_60_slow_link_delivers_all_records() {
 
 #[test]
 fn accumulator_60_slow_link_delivers_compressed_records() {
-    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
+    let mut test =
+        Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1]);
     (test.harness.uplink.rate, test.harness.uplink.hides_progress) = (Some(10_000), true);
     assert!(deliver(&mut test, 600, 1) < secs(70));
 }
@@ -128,22 +141,31 @@ const EVENT_HUBS_BYTES: usize = 1_046_528;
 
 #[test]
 fn accumulator_61_event_hubs_needs_no_setting() {
-    for (partitions, compression) in
-        [(1, Compression::None), (1, Compression::Lz4), (6, Compression::None), (100, Compression::None)]
-    {
-        let mut test = Test::warm(ProducerConfig { compression, ..config() }, 1, &vec![1; partitions]);
+    for (partitions, compression) in [
+        (1, Compression::None),
+        (1, Compression::Lz4),
+        (6, Compression::None),
+        (100, Compression::None),
+    ] {
+        let mut test =
+            Test::warm(ProducerConfig { compression, ..config() }, 1, &vec![1; partitions]);
         test.harness.uplink.closes_above = Some(EVENT_HUBS_BYTES);
         assert!(deliver(&mut test, 6_000, partitions) < secs(2), "{partitions} partitions");
     }
 }
 
-/// The setting limits each batch. A request with too many batches is sent again as smaller requests, also with a single retry.
+/// The setting limits each batch. A request with too many batches is sent again as smaller
+/// requests, also with a single retry.
 #[test]
 fn accumulator_61_smaller_gateway_works_with_batch_max_bytes() {
     for (limit, partitions, count) in [(100_000, 1, 600), (20_000, 1, 300), (100_000, 30, 600)] {
         for compression in [Compression::None, Compression::Lz4] {
-            let config =
-                ProducerConfig { batch_max_bytes: limit - 1_000, compression, retries: 1, ..config() };
+            let config = ProducerConfig {
+                batch_max_bytes: limit - 1_000,
+                compression,
+                retries: 1,
+                ..config()
+            };
             let mut test = Test::warm(config, 1, &vec![1; partitions]);
             test.harness.uplink.closes_above = Some(limit);
             assert!(deliver(&mut test, count, partitions) < secs(2), "{limit}");
@@ -162,7 +184,8 @@ fn accumulator_61_event_hubs_limit_in_a_transaction() {
     }
 }
 
-/// The batch that has timed out keeps its size. Later ones start small again, and grow only as far as the slow link allows.
+/// The batch that has timed out keeps its size. Later ones start small again, and grow only as far
+/// as the slow link allows.
 #[test]
 fn accumulator_61_timeout_shrinks_only_later_batches() {
     let mut test = grown();
@@ -181,7 +204,8 @@ fn accumulator_61_timeout_shrinks_only_later_batches() {
     assert!(sizes[2..].iter().all(|size| *size <= 30_000), "{sizes:?}");
 }
 
-/// All records that fail get the advice, including those that have only waited behind the large batch, and expire some time after it.
+/// All records that fail get the advice, including those that have only waited behind the large
+/// batch, and expire some time after it.
 #[test]
 fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
     let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(31), ..config() }, 1, &[1]);
@@ -194,8 +218,9 @@ fn accumulator_62_batch_above_a_gateway_limit_fails_with_advice() {
     let errors: Vec<_> = test.outcomes(sent).into_iter().filter_map(Result::err).collect();
     assert!(errors.len() > 1_000, "{}", errors.len());
     for error in errors.iter().map(ToString::to_string) {
-        let size =
-            error.split_once("the batch has ").and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
+        let size = error
+            .split_once("the batch has ")
+            .and_then(|(_, rest)| rest.split(' ').next()?.parse().ok());
         assert!(size.is_some_and(|size: usize| (100_000..=1_000_000).contains(&size)), "{error}");
         assert!(error.ends_with("lower `milena.batch.max.bytes`"), "{error}");
     }
@@ -213,7 +238,8 @@ fn accumulator_62_dead_broker_gets_no_advice_about_sizes() {
     }
 }
 
-/// The response to the first attempt is lost, and the topic's max.message.bytes is lowered before the second one.
+/// The response to the first attempt is lost, and the topic's max.message.bytes is lowered before
+/// the second one.
 #[test]
 fn accumulator_62_pieces_of_a_batch_in_doubt_are_never_written_twice() {
     for (fault, is_written) in [(Fault::WriteAndLose, true), (Fault::Lose, false)] {
@@ -239,8 +265,8 @@ fn accumulator_62_pieces_of_a_batch_in_doubt_are_never_written_twice() {
     }
 }
 
-/// The leader appends each batch at once, but with acks=all it cannot respond before its follower has caught up. That also holds for
-/// the duplicate of a batch. Only a refusal comes at once.
+/// The leader appends each batch at once, but with acks=all it cannot respond before its follower
+/// has caught up. That also holds for the duplicate of a batch. Only a refusal comes at once.
 #[test]
 fn accumulator_62_stalled_follower_fails_no_record() {
     for compression in [Compression::None, Compression::Lz4] {
@@ -252,7 +278,8 @@ fn accumulator_62_stalled_follower_fails_no_record() {
         let (logs, stalls_until) = (Rc::clone(&test.logs), test.harness.now + secs(27));
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             let reply = logs.borrow_mut().serve(request, cluster);
-            let is_appended = logs.borrow().produced.last().is_some_and(|batch| batch.response.is_ok());
+            let is_appended =
+                logs.borrow().produced.last().is_some_and(|batch| batch.response.is_ok());
             if is_appended && request.at < stalls_until {
                 Reply::After(stalls_until - request.at, Box::new(reply))
             } else {
@@ -262,10 +289,14 @@ fn accumulator_62_stalled_follower_fails_no_record() {
         assert!(deliver(&mut test, 4_000, 1) < secs(30));
         let produced = test.produced();
         let first = &produced[0];
-        let attempts =
-            produced.iter().filter(|batch| batch.header.base_sequence == first.header.base_sequence);
+        let attempts = produced
+            .iter()
+            .filter(|batch| batch.header.base_sequence == first.header.base_sequence);
         assert!(first.bytes.len() > BATCH_SIZE && attempts.clone().count() > 4);
-        assert!(attempts.clone().all(|attempt| attempt.bytes == first.bytes), "always the same bytes");
+        assert!(
+            attempts.clone().all(|attempt| attempt.bytes == first.bytes),
+            "always the same bytes"
+        );
         test.settle();
     }
 }
@@ -287,18 +318,22 @@ fn accumulator_63_request_with_overhead_fits_max_request_size() {
         let config = ProducerConfig { max_request_size: 10_000, ..config() };
         let mut test = Test::warm(config, 1, &vec![1; partitions]);
         let topic = test.topic();
-        let sent = (0..4_000).map(|n| test.send_to(&topic, (n % partitions) as i32, "value")).collect();
+        let sent =
+            (0..4_000).map(|n| test.send_to(&topic, (n % partitions) as i32, "value")).collect();
         assert!(test.outcomes(sent).iter().all(Result::is_ok));
         let largest = test.harness.uplink.largest_request;
         assert!((8_000..=10_000).contains(&largest), "{largest}");
     }
 }
 
-/// Returns the kilobytes of values in each round trip of 50 ms, from the first request on, and the values in the largest request.
-/// The caller can send 400 MB/s to six partitions.
+/// Returns the kilobytes of values in each round trip of 50 ms, from the first request on, and the
+/// values in the largest request. The caller can send 400 MB/s to six partitions.
 fn send_to_distant_broker(config: ProducerConfig, megabytes: u64) -> (Vec<usize>, usize) {
-    let load =
-        Load { value_bytes: 5_000, record_time: Duration::from_nanos(12_500), round_trip: Some(ms(50)) };
+    let load = Load {
+        value_bytes: 5_000,
+        record_time: Duration::from_nanos(12_500),
+        round_trip: Some(ms(50)),
+    };
     let (records, batch_time) = (megabytes * 200, Duration::from_micros(300));
     let (_, requests) =
         FullSpeed { config, partitions: 6, has_keys: true, records, batch_time }.run_with(load);
@@ -312,7 +347,8 @@ fn send_to_distant_broker(config: ProducerConfig, megabytes: u64) -> (Vec<usize>
     (kilobytes, largest)
 }
 
-/// Five requests of 1 MiB would be 5,243 kB. The limit is now buffer.memory: about half of it is in flight, while the caller fills the rest.
+/// Five requests of 1 MiB would be 5,243 kB. The limit is now buffer.memory: about half of it is in
+/// flight, while the caller fills the rest.
 #[test]
 fn accumulator_72_distant_link_is_filled_within_ten_round_trips() {
     let (kilobytes, _) = send_to_distant_broker(ProducerConfig::default(), 300);
@@ -322,20 +358,28 @@ fn accumulator_72_distant_link_is_filled_within_ten_round_trips() {
     assert!(later.iter().sum::<usize>() > 10 * 15_000, "{kilobytes:?}");
 }
 
-/// The broker is slower than the caller and needs its time for each batch, whatever the size. So small batches would keep it slow.
+/// The broker is slower than the caller and needs its time for each batch, whatever the size. So
+/// small batches would keep it slow.
 #[test]
 fn accumulator_74_batches_stay_large_while_the_buffer_is_full() {
     let load = Load { value_bytes: 100, record_time: Duration::from_nanos(200), round_trip: None };
     for compression in [Compression::None, Compression::Lz4] {
         for (partitions, buffer_memory) in [(1, 300_000), (2, MIB), (6, MIB), (30, 2 * MIB)] {
             let config = ProducerConfig { buffer_memory, compression, ..ProducerConfig::default() };
-            let run = FullSpeed { config, partitions, has_keys: true, records: 100_000, batch_time: ms(2) };
+            let run = FullSpeed {
+                config,
+                partitions,
+                has_keys: true,
+                records: 100_000,
+                batch_time: ms(2),
+            };
             let (_, requests) = run.run_with(load);
             let later = &requests[requests.len() / 2..];
             let batches: u32 = later.iter().map(|request| request.batches).sum();
             let records: usize = later.iter().map(|request| request.records).sum();
             let batch_bytes = records * load.value_bytes / batches as usize;
-            // A partition's share of the memory holds five batches in flight and an open one, whose buffers are at least half full.
+            // A partition's share of the memory holds five batches in flight and an open one, whose
+            // buffers are at least half full.
             let least = buffer_memory / partitions / 12;
             assert!(
                 batch_bytes >= least,
@@ -367,12 +411,16 @@ fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
     for (limit, compression) in
         [(MIB, Compression::None), (MIB, Compression::Lz4), (3 * MIB, Compression::None)]
     {
-        let mut test = Test::warm(ProducerConfig { compression, retries: 1, ..config() }, 1, &[1; 6]);
+        let mut test =
+            Test::warm(ProducerConfig { compression, retries: 1, ..config() }, 1, &[1; 6]);
         (test.harness.uplink.closes_above, test.harness.peer.latency) = (Some(limit), ms(50));
         let connects = test.harness.peer.connects.len();
         let took = deliver(&mut test, 14_000, 6);
         let lost = test.harness.peer.connects.len() - connects;
-        assert!((1..=4).contains(&lost) && took < secs(3), "{lost} connections lost in {took:?} at {limit}");
+        assert!(
+            (1..=4).contains(&lost) && took < secs(3),
+            "{lost} connections lost in {took:?} at {limit}"
+        );
         let mut first_attempts = BTreeMap::new();
         for batch in test.produced() {
             let first = first_attempts
@@ -383,7 +431,8 @@ fn accumulator_72_request_that_was_too_large_is_resent_with_the_same_batches() {
     }
 }
 
-/// Like Kafka, the broker allows a burst of eleven seconds of its quota. Above that it reads no request until the excess is paid for.
+/// Like Kafka, the broker allows a burst of eleven seconds of its quota. Above that it reads no
+/// request until the excess is paid for.
 #[test]
 fn accumulator_72_quota_fails_no_record() {
     for (quota, count) in [(100_000, 4_000), (1_000_000, 15_000)] {
@@ -392,11 +441,14 @@ fn accumulator_72_quota_fails_no_record() {
         let (mut received, mut muted_until) = (0, started_at);
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             let topics = request.decode::<ProduceRequest>().topic_data;
-            let batches =
-                topics.iter().flat_map(|topic| &topic.partition_data).flat_map(|data| &data.records);
+            let batches = topics
+                .iter()
+                .flat_map(|topic| &topic.partition_data)
+                .flat_map(|data| &data.records);
             received += batches.map(|batch| batch.len() as u64).sum::<u64>();
             let read_at = muted_until.max(request.at);
-            muted_until = read_at.max(started_at + ms(received * 1_000 / quota).saturating_sub(secs(11)));
+            muted_until =
+                read_at.max(started_at + ms(received * 1_000 / quota).saturating_sub(secs(11)));
             logs.borrow_mut().throttle = muted_until - read_at;
             Reply::After(read_at - request.at, Box::new(logs.borrow_mut().serve(request, cluster)))
         });
@@ -410,8 +462,11 @@ fn accumulator_72_quota_fails_no_record() {
 #[test]
 fn accumulator_61_sizes_that_are_set_also_shrink() {
     for idempotence in ["true", "false"] {
-        let settings =
-            [("batch.size", "400000"), ("max.request.size", "4000000"), ("enable.idempotence", idempotence)];
+        let settings = [
+            ("batch.size", "400000"),
+            ("max.request.size", "4000000"),
+            ("enable.idempotence", idempotence),
+        ];
         let mut config = config_with(&settings);
         config.batch_max_bytes = config.batch_size;
         let mut test = Test::warm(config, 1, &[1; 6]);
@@ -425,13 +480,17 @@ fn accumulator_61_sizes_that_are_set_also_shrink() {
 
 #[test]
 fn accumulator_73_busy_broker_gets_compressed_batches_together() {
-    let mut test = Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1; 6]);
+    let mut test =
+        Test::warm(ProducerConfig { compression: Compression::Lz4, ..config() }, 1, &[1; 6]);
     test.harness.peer.latency = ms(50);
     deliver(&mut test, 6_000, 6);
     test.logs.borrow_mut().produced.clear();
     let took = deliver(&mut test, 14_000, 6);
     let requests: BTreeSet<_> = test.produced().iter().map(|batch| batch.request).collect();
-    assert!(took <= ms(100) && test.produced().len() >= 3 * requests.len(), "{requests:?} in {took:?}");
+    assert!(
+        took <= ms(100) && test.produced().len() >= 3 * requests.len(),
+        "{requests:?} in {took:?}"
+    );
 }
 
 #[test]
@@ -447,8 +506,9 @@ fn accumulator_64_batches_do_not_grow_without_idempotence() {
     }
 }
 
-/// Records arrive at random times during an outage that is longer than their timeout. The kind of the outage decides whether their batches
-/// are queued, in flight or waiting for a retry when they expire. In half of the runs, the leader first refuses connections for a while.
+/// Records arrive at random times during an outage that is longer than their timeout. The kind of
+/// the outage decides whether their batches are queued, in flight or waiting for a retry when they
+/// expire. In half of the runs, the leader first refuses connections for a while.
 #[test]
 #[ignore = "second tier: it is slow"]
 fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
@@ -488,8 +548,13 @@ fn accumulator_65_each_record_fails_within_two_percent_after_its_own_timeout() {
             pending.retain_mut(|(sent_at, delivery)| {
                 let (age, result) = (test.harness.now - *sent_at, delivery.result());
                 match &result {
-                    Some(result) => assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}"),
-                    None => assert!(age <= timeout + timeout / 50, "seed {seed}: no result after {age:?}"),
+                    Some(result) => {
+                        assert!(age >= timeout, "seed {seed}: {result:?} after {age:?}")
+                    }
+                    None => assert!(
+                        age <= timeout + timeout / 50,
+                        "seed {seed}: no result after {age:?}"
+                    ),
                 }
                 result.is_none()
             });
@@ -573,13 +638,15 @@ fn unhealthy_60_moving_bytes_raise_no_suspicion() {
     assert_delivered(&mut test, sent, 1);
 }
 
-/// Kafka answers the first request at once, and does not read the next one before the throttle time has passed.
+/// Kafka answers the first request at once, and does not read the next one before the throttle time
+/// has passed.
 #[test]
 fn unhealthy_61_throttle_time_is_no_silence() {
     let mut test = Test::warm(config(), 1, &[1]);
     let (logs, is_muted) = (Rc::clone(&test.logs), Cell::new(false));
     test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
-        let (throttle, delay) = if is_muted.replace(true) { (ms(0), secs(40)) } else { (secs(40), ms(0)) };
+        let (throttle, delay) =
+            if is_muted.replace(true) { (ms(0), secs(40)) } else { (secs(40), ms(0)) };
         logs.borrow_mut().throttle = throttle;
         Reply::After(delay, Box::new(logs.borrow_mut().serve(request, cluster)))
     });
@@ -590,7 +657,8 @@ fn unhealthy_61_throttle_time_is_no_silence() {
     assert_eq!(test.produced().len(), 2);
 }
 
-/// Returns how long 2,000 records need at a broker that handles one request at a time, and needs seconds for every tenth.
+/// Returns how long 2,000 records need at a broker that handles one request at a time, and needs
+/// seconds for every tenth.
 fn deliver_to_starved_broker(config: ProducerConfig) -> Duration {
     let mut test = Test::warm(ProducerConfig { delivery_timeout: secs(500), ..config }, 1, &[1]);
     test.logs.borrow_mut().max_batch = 100_000;
@@ -626,7 +694,8 @@ fn suspicion_does_not_slow_down_a_starved_broker() {
 /// The old socket would still deliver its bytes, behind those of the new one.
 #[test]
 fn unhealthy_62_acks_0_stays_on_its_connection() {
-    let mut test = Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
+    let mut test =
+        Test::warm(ProducerConfig { acks: Acks::None, idempotence: false, ..config() }, 1, &[1]);
     assert_link_is_used_well(&mut test, 20_000, 200, 1);
 }
 

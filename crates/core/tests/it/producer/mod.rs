@@ -38,14 +38,18 @@ fn record_is_written_and_acknowledged() {
     test.settle();
 }
 
-/// Sends a record 60 times and returns its partitions. Three brokers, in the racks r1 to r3, lead two partitions each.
+/// Sends a record 60 times and returns its partitions. Three brokers, in the racks r1 to r3, lead
+/// two partitions each.
 fn partitions_with(settings: &[(&str, &str)], record: &Record<'_>) -> Vec<i32> {
     let mut config = config();
     settings.iter().for_each(|(key, value)| config.set(key, value).expect("valid"));
     let mut test = Test::new(config, 3, &[1, 2, 3, 1, 2, 3]);
     test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
         let mut response = cluster.metadata(&request.decode());
-        response.brokers.iter_mut().for_each(|broker| broker.rack = Some(format!("r{}", broker.node_id)));
+        response
+            .brokers
+            .iter_mut()
+            .for_each(|broker| broker.rack = Some(format!("r{}", broker.node_id)));
         request.respond(&response)
     });
     let topic = test.topic();
@@ -65,7 +69,8 @@ fn settings_07_round_robin_skips_no_partition() {
 #[test]
 fn settings_08_records_without_a_key_stay_in_the_rack() {
     for (rack, expected) in [("r2", &[1, 4][..]), ("elsewhere", &[0, 1, 2, 3, 4, 5])] {
-        let settings = [("partitioner.rack.aware", "true"), ("client.rack", rack), ("batch.size", "1")];
+        let settings =
+            [("partitioner.rack.aware", "true"), ("client.rack", rack), ("batch.size", "1")];
         let mut partitions = partitions_with(&settings, &Record::to("t").value("v"));
         partitions.sort_unstable();
         partitions.dedup();
@@ -79,7 +84,8 @@ fn first_record_needs_only_its_round_trips() {
     let start = test.harness.now;
     let delivery = test.send(0, "hello");
     test.outcome(delivery).expect("written");
-    // Bootstrap address: connect, ApiVersions, then Metadata together with InitProducerId. Leader: connect, ApiVersions, Produce.
+    // Bootstrap address: connect, ApiVersions, then Metadata together with InitProducerId. Leader:
+    // connect, ApiVersions, Produce.
     assert_eq!(test.harness.now - start, ms(6), "{}", test.harness.peer.transcript());
 }
 
@@ -115,19 +121,27 @@ fn every_codec_is_written() {
             outcome.expect("written");
         }
         assert_eq!(test.values(0), values);
-        assert!(test.produced().iter().all(|p| p.header.attributes.compression() == Ok(compression)));
+        assert!(
+            test.produced().iter().all(|p| p.header.attributes.compression() == Ok(compression))
+        );
         test.settle();
     }
 }
 
 #[test]
 fn invalid_compression_level_fails_the_records() {
-    let config =
-        ProducerConfig { compression: Compression::Gzip, compression_gzip_level: Some(1_000), ..config() };
+    let config = ProducerConfig {
+        compression: Compression::Gzip,
+        compression_gzip_level: Some(1_000),
+        ..config()
+    };
     let mut test = Test::new(config, 1, &[1]);
     let delivery = test.send(0, "a");
     let error = test.outcome(delivery).expect_err("no such level");
-    assert!(matches!(error, ProduceError::Encoding { .. }) && error.kind() == ErrorKind::Config, "{error:?}");
+    assert!(
+        matches!(error, ProduceError::Encoding { .. }) && error.kind() == ErrorKind::Config,
+        "{error:?}"
+    );
     assert!(error.to_string().contains("level 1000"), "{error}");
     test.settle();
 }
@@ -161,7 +175,11 @@ fn every_version_of_produce_is_understood() {
             outcome.expect("written");
         }
         let hinted = test.harness.now - start < ms(20);
-        assert_eq!(hinted, version >= 10, "version {version}: leader hints exist from version 10 (KIP-951)");
+        assert_eq!(
+            hinted,
+            version >= 10,
+            "version {version}: leader hints exist from version 10 (KIP-951)"
+        );
         assert!(test.produced().iter().all(|p| p.version == version));
         test.settle();
     }
@@ -188,7 +206,10 @@ fn invalid_record_and_its_batch_get_different_errors() {
         matches!(&errors[1], ProduceError::InvalidRecord { message, .. } if &**message == "the key is missing")
     );
     for mate in [&errors[0], &errors[2]] {
-        assert!(matches!(mate, ProduceError::BatchMate { code: ErrorCode::INVALID_RECORD, .. }), "{mate:?}");
+        assert!(
+            matches!(mate, ProduceError::BatchMate { code: ErrorCode::INVALID_RECORD, .. }),
+            "{mate:?}"
+        );
         assert!(mate.is_retriable() && !errors[1].is_retriable());
     }
     let next = test.send(0, "d");
@@ -220,7 +241,12 @@ fn unsupported_version_fails_all_batches_at_once() {
 #[test]
 fn unauthorized_topic_does_not_affect_other_topics() {
     let mut test = Test::warm(config(), 1, &[1, 1]);
-    test.logs.borrow_mut().refusals.entry(0).or_default().push_back(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    test.logs
+        .borrow_mut()
+        .refusals
+        .entry(0)
+        .or_default()
+        .push_back(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     let sent = vec![test.send(0, "a"), test.send(1, "b")];
     let mut outcomes = test.outcomes(sent);
     outcomes.pop().expect("two").expect("the record of the other partition is written");
@@ -317,7 +343,8 @@ fn dropped_engine_ends_all_waiting_calls() {
     }
     assert!(Pin::new(&mut memory).poll(&mut context).is_ready());
     assert!(Pin::new(&mut flush).poll(&mut context).is_ready());
-    let refused = shared.append(&topic, &third, 0, START, None).expect_err("the producer is closed");
+    let refused =
+        shared.append(&topic, &third, 0, START, None).expect_err("the producer is closed");
     assert!(refused.to_string().contains("driver stopped unexpectedly"), "{refused}");
     assert_eq!(shared.accumulator().pool().free(), shared.accumulator().pool().total());
 }
@@ -359,7 +386,8 @@ impl Wake for Wakes {
 
 #[test]
 fn thousands_of_deliveries_of_one_batch_are_woken_once_each() {
-    let mut test = Test::warm(ProducerConfig { linger: ms(5), batch_size: 100_000, ..config() }, 1, &[1]);
+    let mut test =
+        Test::warm(ProducerConfig { linger: ms(5), batch_size: 100_000, ..config() }, 1, &[1]);
     let topic = test.topic();
     let mut deliveries: Vec<Delivery> = (0..5_000).map(|_| test.send_to(&topic, 0, "")).collect();
     let wakes = Arc::new(Wakes::default());

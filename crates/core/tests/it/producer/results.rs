@@ -1,4 +1,5 @@
-//! The result of a record needs a broker's word about its batch, even if the broker has forgotten the producer.
+//! The result of a record needs a broker's word about its batch, even if the broker has forgotten
+//! the producer.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -109,14 +110,17 @@ fn accumulator_67_only_invalid_records_fail() {
         config.client.max_in_flight = if idempotence { 5 } else { 1 };
         let mut test = Test::warm(config, 1, &[1]);
         let is_valid = |n: &usize| n % 70 != 3;
-        let value = |n: usize| if is_valid(&n) { format!("{n:<300}") } else { INVALID_VALUE.to_owned() };
+        let value =
+            |n: usize| if is_valid(&n) { format!("{n:<300}") } else { INVALID_VALUE.to_owned() };
         let sent = (0..200).map(|n| test.send(0, &value(n))).collect();
         let outcomes = test.outcomes(sent);
         let log = test.values(0);
         for (n, outcome) in outcomes.into_iter().enumerate() {
             match outcome {
                 Ok(placed) => assert_eq!(log[placed.offset.expect("known") as usize - 1], value(n)),
-                Err(error) => assert!(!is_valid(&n) && matches!(error, ProduceError::InvalidRecord { .. })),
+                Err(error) => {
+                    assert!(!is_valid(&n) && matches!(error, ProduceError::InvalidRecord { .. }))
+                }
             }
         }
         assert_eq!(log.len(), 197);
@@ -210,6 +214,10 @@ fn failure_is_logged_only_if_no_caller_has_awaited_it() {
 
         assert!(caller.0.lock().is_none());
         let logged = warnings.0.lock();
-        assert_eq!(logged.iter().any(|text| text.contains("no caller awaited")), !is_awaited, "{logged:?}");
+        assert_eq!(
+            logged.iter().any(|text| text.contains("no caller awaited")),
+            !is_awaited,
+            "{logged:?}"
+        );
     }
 }

@@ -50,7 +50,11 @@ fn processor_26_only_a_definite_no_fails_the_check() {
 
         let (result, time) = check(&mut test, "t");
         assert_eq!(result.err().map(|error| error.kind()), expected, "{code} with {operations:b}");
-        assert_eq!(time >= secs(10), code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "{code}: {time:?}");
+        assert_eq!(
+            time >= secs(10),
+            code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            "{code}: {time:?}"
+        );
     }
 }
 
@@ -92,7 +96,10 @@ fn processor_26_old_broker_is_asked_only_whether_the_topic_exists() {
         assert_eq!(check(&mut test, topic).0.err().map(|error| error.kind()), expected);
         let requests = test.harness.peer.asked(ApiKey::Metadata);
         assert!(
-            requests.iter().map(PeerRequest::decode::<MetadataRequest>).any(|asked| asked.topics.is_some())
+            requests
+                .iter()
+                .map(PeerRequest::decode::<MetadataRequest>)
+                .any(|asked| asked.topics.is_some())
         );
     }
 }

@@ -27,7 +27,8 @@ fn set_reach(test: &mut Test, brokers: &[i32], reach: Reach) {
     }
 }
 
-/// Lets the address of broker 3 serve another cluster, which also has the topic. The own brokers refuse connections.
+/// Lets the address of broker 3 serve another cluster, which also has the topic. The own brokers
+/// refuse connections.
 fn lose_an_address(test: &mut Test) {
     let mut other = FakeCluster::new(3);
     other.id = Some("other".to_owned());
@@ -43,8 +44,9 @@ fn lose_an_address(test: &mut Test) {
 fn creations(test: &Test) -> Vec<String> {
     let requests = test.harness.peer.asked(ApiKey::Metadata).into_iter();
     let requests = requests.map(|request| request.decode::<MetadataRequest>());
-    let topics =
-        requests.filter(|request| request.allow_auto_topic_creation).flat_map(|request| request.topics);
+    let topics = requests
+        .filter(|request| request.allow_auto_topic_creation)
+        .flat_map(|request| request.topics);
     topics.flatten().filter_map(|topic| topic.name).collect()
 }
 
@@ -90,8 +92,10 @@ fn metadata_60_rebootstrap_needs_no_backoff() {
 fn connections_18_throttle_time_ends_with_the_connection() {
     let mut test = Test::warm(config(), 1, &[1]);
     test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
-        request
-            .respond(&MetadataResponse { throttle_time_ms: 600_000, ..cluster.metadata(&request.decode()) })
+        request.respond(&MetadataResponse {
+            throttle_time_ms: 600_000,
+            ..cluster.metadata(&request.decode())
+        })
     });
     test.shared.metadata().request_update(RefreshReason::Requested);
     test.harness.advance(secs(1));
@@ -135,7 +139,10 @@ fn metadata_61_other_cluster_at_one_address_gets_nothing() {
             config.client.bootstrap = vec![("all".to_owned(), 9092)];
         }
         let mut test = Test::seeded(config, 3, &[1], seed);
-        test.harness.peer.dns.insert("all".to_owned(), Ok([3, 1, 2].map(|id| Peer::address(id).ip()).into()));
+        test.harness
+            .peer
+            .dns
+            .insert("all".to_owned(), Ok([3, 1, 2].map(|id| Peer::address(id).ip()).into()));
         test.warm_up(1);
         let topic = test.topic();
         lose_an_address(&mut test);
@@ -156,7 +163,10 @@ fn metadata_61_expired_record_names_the_other_cluster() {
     lose_an_address(&mut test);
     let delivery = test.send_to(&topic, 0, "a");
     let error = test.outcome(delivery).expect_err("the own brokers stay down").to_string();
-    assert!(error.contains("b3:9092 leads to cluster `other`, not to cluster `pretended`"), "{error}");
+    assert!(
+        error.contains("b3:9092 leads to cluster `other`, not to cluster `pretended`"),
+        "{error}"
+    );
 }
 
 #[test]
@@ -169,7 +179,10 @@ fn metadata_61_open_connection_cannot_change_the_cluster() {
     test.harness.peer.broker(3).other_cluster = Some(other);
     test.shared.metadata().request_update(RefreshReason::Requested);
     test.harness.advance(secs(5));
-    assert_eq!(test.shared.metadata().view().cluster.cluster_id().map(|id| &**id), Some("pretended"));
+    assert_eq!(
+        test.shared.metadata().view().cluster.cluster_id().map(|id| &**id),
+        Some("pretended")
+    );
 }
 
 /// The new cluster gives the old producer id to another producer.
@@ -189,16 +202,22 @@ fn metadata_62_wiped_cluster_is_used_with_a_new_producer_id() {
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 2);
 }
 
-/// Without topic ids in the requests, the sequence of a recreated topic goes on. That of a former cluster must not.
+/// Without topic ids in the requests, the sequence of a recreated topic goes on. That of a former
+/// cluster must not.
 #[test]
 fn metadata_62_no_batch_has_the_producer_id_of_the_former_cluster() {
     for (produce, metadata) in [(13, 13), (12, 13), (12, 9)] {
         for batches_in_doubt in 0..3 {
-            let case = format!("Produce {produce}, Metadata {metadata}, {batches_in_doubt} batches in doubt");
+            let case = format!(
+                "Produce {produce}, Metadata {metadata}, {batches_in_doubt} batches in doubt"
+            );
             let mut test = Test::new(with_three_addresses(), 3, &[1]);
             for broker in 1..=3 {
                 let versions = &mut test.harness.peer.broker(broker).max_versions;
-                versions.extend([(ApiKey::Produce as i16, produce), (ApiKey::Metadata as i16, metadata)]);
+                versions.extend([
+                    (ApiKey::Produce as i16, produce),
+                    (ApiKey::Metadata as i16, metadata),
+                ]);
             }
             test.warm_up(1);
             let former_id = test.logs.borrow().next_producer;
@@ -223,7 +242,11 @@ fn metadata_62_no_batch_has_the_producer_id_of_the_former_cluster() {
             for batch in &test.produced()[before..] {
                 assert_ne!(batch.header.producer_id, former_id, "{case}");
             }
-            assert_eq!(test.values(0), [vec!["old"; batches_in_doubt], vec!["new"]].concat(), "{case}");
+            assert_eq!(
+                test.values(0),
+                [vec!["old"; batches_in_doubt], vec!["new"]].concat(),
+                "{case}"
+            );
         }
     }
 }
@@ -234,7 +257,11 @@ fn metadata_70_producer_id_of_an_unknown_cluster_is_not_used() {
     let mut test = Test::new(config(), 1, &[1]);
     test.harness.peer.script(ApiKey::Metadata, |request, cluster| {
         let brokers_have_registered = cluster.id.as_deref() == Some("new");
-        if brokers_have_registered { Reply::AsUsual } else { request.respond(&MetadataResponse::default()) }
+        if brokers_have_registered {
+            Reply::AsUsual
+        } else {
+            request.respond(&MetadataResponse::default())
+        }
     });
     test.harness.advance(secs(1));
     assert_eq!(test.harness.peer.count(ApiKey::InitProducerId), 1);
@@ -271,7 +298,9 @@ fn metadata_69_connection_that_keeps_refusing_is_replaced() {
         let (wrong, logs) = (test.harness.peer.connections_of(1), Rc::clone(&test.logs));
         test.harness.peer.script(ApiKey::Produce, move |request, cluster| {
             if wrong.contains(&request.connection) {
-                logs.borrow_mut().faults.push_back(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+                logs.borrow_mut()
+                    .faults
+                    .push_back(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
             }
             logs.borrow_mut().serve(request, cluster)
         });
@@ -283,9 +312,11 @@ fn metadata_69_connection_that_keeps_refusing_is_replaced() {
 
 #[test]
 fn metadata_63_stale_leader_is_not_the_only_broker_asked() {
-    for code in
-        [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::REQUEST_TIMED_OUT]
-    {
+    for code in [
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::NOT_ENOUGH_REPLICAS,
+        ErrorCode::REQUEST_TIMED_OUT,
+    ] {
         let mut test = Test::warm(config(), 3, &[1]);
         test.harness.peer.broker(1).other_cluster = Some(test.harness.peer.cluster.clone());
         test.harness.peer.cluster.move_leader("t", 0, 2);
@@ -381,7 +412,10 @@ fn metadata_10_topic_does_not_expire_while_records_are_added_to_an_open_batch() 
         let end = test.harness.now + ms(200);
         test.harness.poll();
         while test.harness.step(end) {
-            assert!(test.shared.metadata().view().cluster.topic("t").is_some(), "`try_send` would fail");
+            assert!(
+                test.shared.metadata().view().cluster.topic("t").is_some(),
+                "`try_send` would fail"
+            );
         }
         let rest = end - test.harness.now;
         test.harness.advance(rest);
@@ -426,7 +460,8 @@ fn move_broker(test: &mut Test) {
     test.harness.peer.dns.insert("b1".to_owned(), Ok(vec![address.ip()]));
 }
 
-/// The name changes at any time while the connection is silent. With a single retry, the record survives a refusal as well.
+/// The name changes at any time while the connection is silent. With a single retry, the record
+/// survives a refusal as well.
 #[test]
 fn connections_60_silent_connection_follows_the_new_address() {
     for changes_after in (0..4_000).step_by(130).map(ms) {
@@ -454,7 +489,8 @@ fn connections_60_name_is_looked_up_each_second_only_while_the_broker_is_silent(
     assert_eq!(test.harness.peer.resolves.len(), 10);
 }
 
-/// A load balancer's name returns one of three working addresses, and another one after each period.
+/// A load balancer's name returns one of three working addresses, and another one after each
+/// period.
 #[test]
 fn connections_60_rotating_name_does_not_starve_a_slow_broker() {
     for (delay, period) in [(ms(1_500), ms(700)), (secs(3), ms(700)), (secs(8), ms(1_300))] {
@@ -492,8 +528,14 @@ fn connections_60_connection_stays_without_proof_or_with_an_unsafe_request() {
             drop(test.harness.peer.dns.insert("b1".to_owned(), Ok(Vec::new())));
         }),
         ("the name has a further address", config(), |test| {
-            let addresses =
-                test.harness.peer.dns.get_mut("b1").expect("a name").as_mut().expect("its addresses");
+            let addresses = test
+                .harness
+                .peer
+                .dns
+                .get_mut("b1")
+                .expect("a name")
+                .as_mut()
+                .expect("its addresses");
             addresses.insert(0, [10, 0, 1, 1].into());
         }),
         ("acks=all without idempotence", plain(Acks::All), move_broker),
@@ -506,7 +548,11 @@ fn connections_60_connection_stays_without_proof_or_with_an_unsafe_request() {
         let delivery = test.send_now(0, "a");
         change_dns(&mut test);
         assert!(test.outcome(delivery).is_ok(), "{case}");
-        assert_eq!((test.produced().len(), test.harness.peer.connections_of(1)), (1, connections), "{case}");
+        assert_eq!(
+            (test.produced().len(), test.harness.peer.connections_of(1)),
+            (1, connections),
+            "{case}"
+        );
     }
 }
 

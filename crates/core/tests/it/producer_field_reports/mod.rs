@@ -1,4 +1,5 @@
-//! Problems that users have reported about other Kafka clients (docs/dev/behaviours/field-reports.md): the producer.
+//! Problems that users have reported about other Kafka clients
+//! (docs/dev/behaviours/field-reports.md): the producer.
 
 mod metadata;
 
@@ -36,7 +37,8 @@ fn field_06_batch_in_an_idle_queue_expires_in_time() {
     let mut config = ProducerConfig { delivery_timeout: secs(2), linger: secs(1), ..config() };
     config.client.request_timeout = secs(1);
     let mut test = Test::new(config, 1, &[1]);
-    // Full batches that are acknowledged immediately keep the empty queue active until the time when the first batch would have expired.
+    // Full batches that are acknowledged immediately keep the empty queue active until the time
+    // when the first batch would have expired.
     for _ in 0..3 {
         let delivery = test.send_now(0, &"x".repeat(20 << 10));
         test.harness.advance(ms(700));
@@ -91,7 +93,8 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     };
     test.logs.borrow_mut().faults.push_back(Fault::ResponseFrame(Box::new(moved)));
     test.harness.peer.latency = ms(5);
-    // The topic is recreated, with epochs starting at 0. The client notices it between the request to the old leader and the response.
+    // The topic is recreated, with epochs starting at 0. The client notices it between the request
+    // to the old leader and the response.
     test.harness.peer.cluster.create("t", &[1]);
     test.shared.metadata().request_update(RefreshReason::Stale(ErrorCode::UNKNOWN_TOPIC_ID));
     // The second response confirms the new id (metadata_64).
@@ -107,8 +110,9 @@ fn field_10_leader_hint_for_a_deleted_topic_is_ignored() {
     test.settle();
 }
 
-/// Before Produce 13, a request reaches the new topic although the producer still knows only the id of the old one. The leader epoch of
-/// the old topic is higher, which must not make the new topic's leader look outdated.
+/// Before Produce 13, a request reaches the new topic although the producer still knows only the id
+/// of the old one. The leader epoch of the old topic is higher, which must not make the new topic's
+/// leader look outdated.
 #[test]
 fn field_10_batch_that_reached_the_new_topic_by_name_is_written_once() {
     let mut test = Test::new(config(), 1, &[1]);
@@ -170,7 +174,8 @@ fn field_11_records_survive_a_leader_that_moves_back() {
         test.logs.borrow_mut().hints = hints;
         let mut sent = Vec::new();
         for n in 0..60 {
-            // The leader changes from A to B and back, while the first attempt is in flight or waits for its backoff.
+            // The leader changes from A to B and back, while the first attempt is in flight or
+            // waits for its backoff.
             test.harness.peer.cluster.move_leader("t", 0, if n % 3 == 0 { 2 } else { 1 });
             sent.push(test.send_now(0, &format!("{n:02}")));
             test.harness.advance(ms(3 * n % 40));
@@ -216,7 +221,9 @@ fn field_12_retry_goes_to_the_new_leader() {
 #[test]
 fn field_19_retried_batch_has_the_same_bytes() {
     let mut test = Test::warm(ProducerConfig { linger: ms(2), ..config() }, 2, &[1, 2]);
-    for fault in [Fault::WriteAndLose, Fault::Lose, Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT)] {
+    for fault in
+        [Fault::WriteAndLose, Fault::Lose, Fault::WriteAndRefuse(ErrorCode::REQUEST_TIMED_OUT)]
+    {
         test.fault(fault);
     }
     let mut sent = vec![test.send(0, "a"), test.send(0, "b")];
@@ -264,7 +271,11 @@ fn field_21_expired_batch_in_flight_keeps_its_buffer() {
     let expired = test.send_now(0, &big);
     test.outcome(expired).expect_err("too late");
     let pool = test.shared.accumulator().pool();
-    assert_eq!(pool.total() - pool.free(), 8 << 10, "the request is still in flight, and so are its bytes");
+    assert_eq!(
+        pool.total() - pool.free(),
+        8 << 10,
+        "the request is still in flight, and so are its bytes"
+    );
     test.settle();
 }
 
@@ -298,7 +309,8 @@ fn repeated_not_leader_errors_use_the_backoff() {
         test.fault(Fault::Refuse(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
     let _delivery = test.send_now(0, "a");
-    let (requests, refreshes) = (test.produce_requests(), test.harness.peer.count(ApiKey::Metadata));
+    let (requests, refreshes) =
+        (test.produce_requests(), test.harness.peer.count(ApiKey::Metadata));
     test.harness.advance(secs(10));
     assert!(test.produce_requests() - requests < 20);
     assert!(test.harness.peer.count(ApiKey::Metadata) - refreshes <= 25);

@@ -159,7 +159,8 @@ impl Bare {
     pub fn connected(brokers: i32, config: &ClientConfig) -> Harness<Self> {
         let mut harness = Self::harness(brokers, config);
         harness.engine.wanted = (1..=brokers).collect();
-        let all_ready = |h: &mut Harness<Self>| (1..=brokers).all(|id| h.engine.network.is_ready(id, h.now));
+        let all_ready =
+            |h: &mut Harness<Self>| (1..=brokers).all(|id| h.engine.network.is_ready(id, h.now));
         harness.run_until(secs(1), all_ready);
         harness
     }
@@ -175,7 +176,12 @@ impl Bare {
     }
 
     /// Sends a request without a response, like a produce request with acks=0.
-    pub fn send_unanswered<R: Request>(&mut self, node: i32, request: R, now: Instant) -> RequestToken {
+    pub fn send_unanswered<R: Request>(
+        &mut self,
+        node: i32,
+        request: R,
+        now: Instant,
+    ) -> RequestToken {
         self.submit(node, request, secs(30), false, now)
     }
 
@@ -188,8 +194,11 @@ impl Bare {
         now: Instant,
     ) -> RequestToken {
         let may_repeat = self.may_repeat;
-        let request = ClientRequest { expects_response, may_repeat, ..ClientRequest::new(request, timeout) };
-        self.network.send(node, RequestOwner::Manager(0), request, now).expect("the node takes a request")
+        let request =
+            ClientRequest { expects_response, may_repeat, ..ClientRequest::new(request, timeout) };
+        self.network
+            .send(node, RequestOwner::Manager(0), request, now)
+            .expect("the node takes a request")
     }
 
     fn collect(&mut self) {

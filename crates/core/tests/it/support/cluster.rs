@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use milena_protocol::messages::api_versions_response::FinalizedFeatureKey;
 use milena_protocol::messages::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, MetadataRequest, MetadataResponse,
-    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic, SaslHandshakeResponse,
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+    SaslHandshakeResponse,
 };
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
@@ -57,7 +58,8 @@ impl FakeCluster {
         }
     }
 
-    /// Creates a topic whose partitions have these leaders, with epoch 0. An existing topic is replaced by one with a new id.
+    /// Creates a topic whose partitions have these leaders, with epoch 0. An existing topic is
+    /// replaced by one with a new id.
     pub fn create(&mut self, name: &str, leaders: &[i32]) -> &mut FakeTopic {
         self.topics_ever += 1;
         let partition = |leader: &i32| FakePartition {
@@ -130,7 +132,8 @@ impl FakeCluster {
     }
 
     fn metadata_of(&self, name: &str) -> MetadataResponseTopic {
-        let mut response = MetadataResponseTopic { name: Some(name.to_owned()), ..Default::default() };
+        let mut response =
+            MetadataResponseTopic { name: Some(name.to_owned()), ..Default::default() };
         let Some(topic) = self.topics.get(name) else {
             response.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
             return response;
@@ -153,8 +156,8 @@ impl FakeCluster {
         response
     }
 
-    /// KIP-511: a broker responds with version 0 if it does not support the requested version. KIP-1242: it rejects a request for another
-    /// broker.
+    /// KIP-511: a broker responds with version 0 if it does not support the requested version.
+    /// KIP-1242: it rejects a request for another broker.
     fn api_versions(&self, request: &PeerRequest, broker: &Broker) -> Reply {
         let mut versions = broker.versions();
         versions.retain(|(api, _)| *api != ApiKey::ApiVersions);

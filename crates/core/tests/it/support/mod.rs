@@ -1,7 +1,8 @@
 //! A test harness with simulated brokers in virtual time, for any [`Engine`].
 //!
-//! [`Harness`] owns the engine and the clock. It executes the engine's commands with [`Peer`], the simulated brokers, and returns the
-//! results as events after some virtual time. It never sleeps and is deterministic.
+//! [`Harness`] owns the engine and the clock. It executes the engine's commands with [`Peer`], the
+//! simulated brokers, and returns the results as events after some virtual time. It never sleeps
+//! and is deterministic.
 
 #![allow(
     dead_code,
@@ -35,7 +36,8 @@ pub use uplink::Uplink;
 use uplink::{TICK, TICK_MARK, UnsentFrame};
 pub use warnings::{Warnings, subscribe};
 
-/// The maximum number of turns at the same virtual time. More mean that the engine is in an endless loop.
+/// The maximum number of turns at the same virtual time. More mean that the engine is in an endless
+/// loop.
 const TURNS_AT_ONE_MOMENT_MAX: u32 = 10_000;
 
 /// The only token of the harness's SASL mechanism.
@@ -77,7 +79,8 @@ pub struct Harness<E> {
     pub downlink_rate: Option<usize>,
     /// A proxy closes the connection instead of passing on a larger response.
     pub downlink_closes_above: Option<usize>,
-    /// How long a job takes. Successive jobs take these times in turn, so that one can overtake another.
+    /// How long a job takes. Successive jobs take these times in turn, so that one can overtake
+    /// another.
     pub job_times: Vec<Duration>,
     /// The number of jobs so far.
     pub jobs: usize,
@@ -86,7 +89,8 @@ pub struct Harness<E> {
     scheduled: u64,
     woken_at: Option<Instant>,
     turns_at_this_moment: u32,
-    /// When the last response on each connection arrives. Brokers respond in order, so a slow request delays the later ones.
+    /// When the last response on each connection arrives. Brokers respond in order, so a slow
+    /// request delays the later ones.
     answered_at: BTreeMap<ConnectionId, Instant>,
 }
 
@@ -113,7 +117,11 @@ impl<E: Engine> Harness<E> {
     /// Polls the engine once at the current time, like a driver that was woken by a caller.
     pub fn poll(&mut self) {
         self.turns_at_this_moment += 1;
-        assert!(self.turns_at_this_moment < TURNS_AT_ONE_MOMENT_MAX, "the engine loops at {:?}", self.now);
+        assert!(
+            self.turns_at_this_moment < TURNS_AT_ONE_MOMENT_MAX,
+            "the engine loops at {:?}",
+            self.now
+        );
         self.engine.poll(self.now);
         self.engine.check_invariants();
         while let Some(command) = self.engine.poll_command() {
@@ -121,11 +129,13 @@ impl<E: Engine> Harness<E> {
         }
     }
 
-    /// Advances to the next event or timeout and handles it. Returns false if there is none before `deadline`.
+    /// Advances to the next event or timeout and handles it. Returns false if there is none before
+    /// `deadline`.
     pub fn step(&mut self, deadline: Instant) -> bool {
         let event_at = self.events.first_key_value().map(|((at, _), _)| *at);
         let timeout = self.engine.next_timeout().map(|at| at.max(self.now));
-        let Some(at) = [event_at, timeout].into_iter().flatten().min().filter(|at| *at <= deadline) else {
+        let Some(at) = [event_at, timeout].into_iter().flatten().min().filter(|at| *at <= deadline)
+        else {
             return false;
         };
         self.go_to(at);
@@ -175,7 +185,11 @@ impl<E: Engine> Harness<E> {
         let deadline = self.now + limit;
         self.poll();
         while !condition(self) {
-            assert!(self.step(deadline), "not within {limit:?}; the peer saw:\n{}", self.peer.transcript());
+            assert!(
+                self.step(deadline),
+                "not within {limit:?}; the peer saw:\n{}",
+                self.peer.transcript()
+            );
         }
     }
 
@@ -222,7 +236,8 @@ impl<E: Engine> Harness<E> {
         if let Event::Connected { connection } | Event::Received { connection, .. } = &event
             && !self.peer.is_open(*connection)
         {
-            // The engine has closed the connection. Some drivers still report events for it, so the engine must ignore them.
+            // The engine has closed the connection. Some drivers still report events for it, so the
+            // engine must ignore them.
             tracing::trace!(?connection, "late event");
         }
         self.engine.handle_event(event, self.now);
@@ -328,7 +343,10 @@ impl<E: Engine> Harness<E> {
             Reach::Accepts => self.schedule(latency, Event::Connected { connection }),
             Reach::Refuses => {
                 let reason = "connection refused".to_owned();
-                self.schedule(latency, Event::Disconnected { connection, reason, is_hang_up: true });
+                self.schedule(
+                    latency,
+                    Event::Disconnected { connection, reason, is_hang_up: true },
+                );
             }
             Reach::BlackHole => {}
         }

@@ -1,4 +1,5 @@
-//! Simulated brokers: whether they can be reached, how they respond, and which requests they have received.
+//! Simulated brokers: whether they can be reached, how they respond, and which requests they have
+//! received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -36,7 +37,8 @@ pub struct Broker {
     pub delay: Duration,
     /// The supported versions of ApiVersions.
     pub api_versions: VersionRange,
-    /// The newest supported versions of other APIs. The default is the newest version of this crate.
+    /// The newest supported versions of other APIs. The default is the newest version of this
+    /// crate.
     pub max_versions: BTreeMap<i16, i16>,
     /// The cluster that the broker belongs to, if it is not the test's cluster.
     pub other_cluster: Option<FakeCluster>,
@@ -62,7 +64,11 @@ impl Broker {
             Some(max) => VersionRange::new(api.stable_versions().min, *max),
             None => api.stable_versions(),
         };
-        ApiKey::ALL.iter().map(|api| (*api, range(*api))).filter(|(_, range)| !range.is_empty()).collect()
+        ApiKey::ALL
+            .iter()
+            .map(|api| (*api, range(*api)))
+            .filter(|(_, range)| !range.is_empty())
+            .collect()
     }
 }
 
@@ -95,8 +101,8 @@ impl PeerRequest {
 
     /// Creates a response in another version than the request.
     pub fn respond_in<M: Message>(&self, version: i16, response: &M) -> Reply {
-        let frame =
-            encode_response(self.api, version, self.correlation_id, response).expect("a valid answer");
+        let frame = encode_response(self.api, version, self.correlation_id, response)
+            .expect("a valid answer");
         Reply::Bytes(frame.to_bytes().slice(4..))
     }
 }
@@ -141,7 +147,8 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Creates brokers 1 to `brokers` with the names `b1`, …, port 9092 and the addresses 10.0.0.1, ….
+    /// Creates brokers 1 to `brokers` with the names `b1`, …, port 9092 and the addresses 10.0.0.1,
+    /// ….
     pub fn new(brokers: i32) -> Self {
         let mut peer = Self {
             cluster: FakeCluster::new(brokers),
@@ -228,7 +235,11 @@ impl Peer {
     /// The open connections of a broker, oldest first.
     pub fn connections_of(&self, broker: i32) -> Vec<ConnectionId> {
         let of = |address: &SocketAddr| self.brokers.get(address).is_some_and(|b| b.id == broker);
-        self.open.iter().filter(|(_, address)| of(address)).map(|(connection, _)| *connection).collect()
+        self.open
+            .iter()
+            .filter(|(_, address)| of(address))
+            .map(|(connection, _)| *connection)
+            .collect()
     }
 
     /// Drops all further packets on the current connections to a broker. New connections work.
@@ -242,7 +253,8 @@ impl Peer {
         lines.extend(self.resolves.iter().map(|(at, host)| (*at, format!("resolve {host}"))));
         lines.extend(self.connects.iter().map(|(at, address)| (*at, format!("connect {address}"))));
         lines.extend(self.closes.iter().map(|(at, address)| (*at, format!("close {address}"))));
-        let request = |r: &PeerRequest| (r.at, format!("{} v{} to {}", r.api.name(), r.version, r.broker));
+        let request =
+            |r: &PeerRequest| (r.at, format!("{} v{} to {}", r.api.name(), r.version, r.broker));
         lines.extend(self.requests.iter().map(request));
         lines.sort();
         lines.iter().fold(String::new(), |mut transcript, (at, line)| {
@@ -277,11 +289,17 @@ impl Peer {
         let literal = host.parse().map(|ip| Ok(vec![ip]));
         let found = literal.ok().or_else(|| self.dns.get(host).cloned());
         let found = found.unwrap_or_else(|| Err("no such host".to_owned()));
-        let addresses = found.map(|ips| ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
+        let addresses =
+            found.map(|ips| ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect());
         ((!self.dns_silent).then_some(Duration::ZERO), addresses)
     }
 
-    pub(super) fn connect(&mut self, connection: ConnectionId, address: SocketAddr, now: Instant) -> Reach {
+    pub(super) fn connect(
+        &mut self,
+        connection: ConnectionId,
+        address: SocketAddr,
+        now: Instant,
+    ) -> Reach {
         self.connects.push((now, address));
         let reach = self.brokers.get(&address).map_or(Reach::BlackHole, |broker| broker.reach);
         match reach {
@@ -310,7 +328,8 @@ impl Peer {
             return Vec::new();
         }
         let scripted = self.scripts.get_mut(&(request.api as i16));
-        let mut reply = scripted.map_or(Reply::AsUsual, |script| script(&request, &mut self.cluster));
+        let mut reply =
+            scripted.map_or(Reply::AsUsual, |script| script(&request, &mut self.cluster));
         let mut delay = broker.delay;
         loop {
             reply = match reply {
@@ -318,9 +337,11 @@ impl Peer {
                     delay += more;
                     *then
                 }
-                Reply::AsUsual => {
-                    broker.other_cluster.as_ref().unwrap_or(&self.cluster).respond(&request, &broker)
-                }
+                Reply::AsUsual => broker
+                    .other_cluster
+                    .as_ref()
+                    .unwrap_or(&self.cluster)
+                    .respond(&request, &broker),
                 Reply::Bytes(frame) => return vec![(delay, Some(frame))],
                 Reply::Nothing => return Vec::new(),
                 Reply::Disconnect => {

@@ -11,8 +11,8 @@ use milena_protocol::messages::share_fetch_response::PartitionData;
 use milena_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use milena_protocol::messages::{
     AcquiredRecords, FindCoordinatorResponse, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
-    ShareAcknowledgeTopicResponse, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
-    ShareGroupHeartbeatResponse, share_acknowledge_response,
+    ShareAcknowledgeTopicResponse, ShareFetchRequest, ShareFetchResponse,
+    ShareFetchableTopicResponse, ShareGroupHeartbeatResponse, share_acknowledge_response,
 };
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
 
@@ -55,8 +55,10 @@ impl Script {
 
     fn respond(&mut self, asked: &PeerRequest) -> Reply {
         let is_refused = self.refusals.front().is_some_and(|(api, _)| *api == asked.api);
-        let error_code =
-            is_refused.then(|| self.refusals.pop_front()).flatten().map_or(ErrorCode::NONE, |(_, code)| code);
+        let error_code = is_refused
+            .then(|| self.refusals.pop_front())
+            .flatten()
+            .map_or(ErrorCode::NONE, |(_, code)| code);
         let (topic_id, acquisition_lock_timeout_ms) = (self.topic_id, 30_000);
         match asked.api {
             ApiKey::FindCoordinator => {
@@ -77,7 +79,10 @@ impl Script {
                 member_epoch: 1,
                 heartbeat_interval_ms: 1_000,
                 assignment: Some(Assignment {
-                    topic_partitions: vec![TopicPartitions { topic_id, partitions: self.assigned.clone() }],
+                    topic_partitions: vec![TopicPartitions {
+                        topic_id,
+                        partitions: self.assigned.clone(),
+                    }],
                 }),
                 ..Default::default()
             }),
@@ -95,8 +100,10 @@ impl Script {
                         ..Default::default()
                     }
                 });
-                let responses =
-                    vec![ShareAcknowledgeTopicResponse { topic_id, partitions: partitions.collect() }];
+                let responses = vec![ShareAcknowledgeTopicResponse {
+                    topic_id,
+                    partitions: partitions.collect(),
+                }];
                 asked.respond(&ShareAcknowledgeResponse {
                     error_code,
                     acquisition_lock_timeout_ms,
@@ -106,14 +113,17 @@ impl Script {
             }
             _ => {
                 let request: ShareFetchRequest = asked.decode();
-                let (offers, mut partitions) =
-                    (self.offers.entry(asked.broker).or_default(), BTreeMap::<i32, PartitionData>::new());
-                while let Some(offer) = offers
-                    .pop_front_if(|offer| !is_refused && !partitions.contains_key(&offer.partition_index))
-                {
+                let (offers, mut partitions) = (
+                    self.offers.entry(asked.broker).or_default(),
+                    BTreeMap::<i32, PartitionData>::new(),
+                );
+                while let Some(offer) = offers.pop_front_if(|offer| {
+                    !is_refused && !partitions.contains_key(&offer.partition_index)
+                }) {
                     partitions.insert(offer.partition_index, offer);
                 }
-                let wait = if partitions.is_empty() { request.max_wait_ms.unsigned_abs() } else { 0 };
+                let wait =
+                    if partitions.is_empty() { request.max_wait_ms.unsigned_abs() } else { 0 };
                 for one in request.topics.into_iter().flat_map(|topic| topic.partitions) {
                     let batches = one
                         .acknowledgement_batches
@@ -138,12 +148,14 @@ impl Script {
         }
     }
 
-    fn acknowledge(&mut self, partition: i32, batches: impl Iterator<Item = (i64, i64, i8)>) -> ErrorCode {
-        self.acknowledged.extend(
-            batches.map(|(first, last, kind)| {
-                (first, last, [Gap, Accept, Release, Reject, Renew][kind as usize])
-            }),
-        );
+    fn acknowledge(
+        &mut self,
+        partition: i32,
+        batches: impl Iterator<Item = (i64, i64, i8)>,
+    ) -> ErrorCode {
+        self.acknowledged.extend(batches.map(|(first, last, kind)| {
+            (first, last, [Gap, Accept, Release, Reject, Renew][kind as usize])
+        }));
         self.acknowledge_errors.get(&partition).copied().unwrap_or(ErrorCode::NONE)
     }
 }

@@ -65,9 +65,11 @@ impl Uplink {
         self.frames.retain(|frame| frame.connection != connection);
     }
 
-    /// Moves the bytes of one tick. Returns the frames that arrive, and the driver's report if a socket has accepted bytes.
+    /// Moves the bytes of one tick. Returns the frames that arrive, and the driver's report if a
+    /// socket has accepted bytes.
     pub(super) fn tick(&mut self) -> (Vec<UnsentFrame>, Option<Event>) {
-        let mut budget = self.rate.map_or(usize::MAX, |rate| rate * TICK.as_millis() as usize / 1_000);
+        let mut budget =
+            self.rate.map_or(usize::MAX, |rate| rate * TICK.as_millis() as usize / 1_000);
         self.unreported_bytes = self.unreported_bytes.saturating_add(budget);
         let mut arrived = Vec::new();
         while let Some(frame) = self.frames.pop_front_if(|frame| frame.unsent <= budget) {

@@ -11,14 +11,18 @@ use tracing::{Event, Level, Metadata, Subscriber, span};
 
 /// Sends the log of this thread to `subscriber`, until the guard is dropped.
 pub fn subscribe(subscriber: impl Subscriber + Send + Sync) -> DefaultGuard {
-    // While a process has only one subscriber, `tracing` asks the first thread that reaches a log statement whether it is enabled, and
-    // caches the result. Another test could then disable it. With a second subscriber, `tracing` asks each time.
+    // While a process has only one subscriber, `tracing` asks the first thread that reaches a log
+    // statement whether it is enabled, and caches the result. Another test could then disable it.
+    // With a second subscriber, `tracing` asks each time.
     static SECOND: Once = Once::new();
-    SECOND.call_once(|| tracing::subscriber::set_global_default(Silent).expect("the only global subscriber"));
+    SECOND.call_once(|| {
+        tracing::subscriber::set_global_default(Silent).expect("the only global subscriber")
+    });
     tracing::subscriber::set_default(subscriber)
 }
 
-/// Receives nothing. Unlike `NoSubscriber`, it keeps the maximum level off, so no thread caches a result before the second one exists.
+/// Receives nothing. Unlike `NoSubscriber`, it keeps the maximum level off, so no thread caches a
+/// result before the second one exists.
 struct Silent;
 
 impl Subscriber for Silent {

@@ -64,7 +64,8 @@ fn transaction_errors_01_busy_coordinator_is_asked_soon() {
 
 #[test]
 fn transaction_errors_01_unknown_result_is_asked_again() {
-    for (version, api, code) in cases(&[EndTxn], &[ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(999)]) {
+    for (version, api, code) in cases(&[EndTxn], &[ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode(999)])
+    {
         let (test, result) = run(version, api, code);
         assert_eq!((result, test.harness.peer.count(EndTxn)), (Ok(()), 2));
     }
@@ -95,7 +96,10 @@ fn transaction_errors_02_abortable_errors_keep_the_producer() {
         ),
         (cases(&[Produce, AddPartitionsToTxn], &[ErrorCode::TOPIC_AUTHORIZATION_FAILED]), "t-0"),
         (cases(&[TxnOffsetCommit], &[ErrorCode::TOPIC_AUTHORIZATION_FAILED]), "in-0"),
-        (cases(&[AddOffsetsToTxn, TxnOffsetCommit], &[ErrorCode::GROUP_AUTHORIZATION_FAILED]), "group `g`"),
+        (
+            cases(&[AddOffsetsToTxn, TxnOffsetCommit], &[ErrorCode::GROUP_AUTHORIZATION_FAILED]),
+            "group `g`",
+        ),
         (vec![(2, EndTxn, ErrorCode::INVALID_TXN_STATE)], "timed out"),
     ] {
         for (version, api, code) in cases {
@@ -113,7 +117,8 @@ fn transaction_errors_02_abortable_errors_keep_the_producer() {
 
 #[test]
 fn transaction_errors_02_delivery_timeout_is_abortable() {
-    let mut test = TransactionTest::new(1, &[("delivery.timeout.ms", "30000")]).initialized().with_record(1);
+    let mut test =
+        TransactionTest::new(1, &[("delivery.timeout.ms", "30000")]).initialized().with_record(1);
     test.harness.peer.broker(2).silent = true;
     test.send(1, "v");
     assert_fails(test.commit(), "delivery.timeout.ms");
@@ -161,8 +166,11 @@ fn transaction_errors_03_fatal_errors_end_the_producer() {
 
 #[test]
 fn transaction_errors_03_failed_abort_is_fatal() {
-    for code in [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID, ErrorCode::PRODUCER_FENCED]
-    {
+    for code in [
+        ErrorCode::TRANSACTION_ABORTABLE,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::PRODUCER_FENCED,
+    ] {
         let (mut test, _) = run(2, Produce, ErrorCode::INVALID_PRODUCER_EPOCH);
         test.inject(EndTxn, Refuse(code));
         assert_fails(test.abort(), "failed permanently");
@@ -181,7 +189,8 @@ fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
     ];
     for version in [1, 2] {
         for first in &unclear {
-            // All codes are tried once. The other first attempts are followed by each code that would be abortable without them.
+            // All codes are tried once. The other first attempts are followed by each code that
+            // would be abortable without them.
             let codes = match first {
                 Lose => (-1..140).map(ErrorCode).collect(),
                 _ => vec![
@@ -195,7 +204,10 @@ fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
                 test.inject(EndTxn, first.clone());
                 test.inject(EndTxn, Refuse(code));
                 match test.commit() {
-                    Ok(()) => assert_eq!(test.harness.peer.count(EndTxn), if code.is_ok() { 2 } else { 3 }),
+                    Ok(()) => assert_eq!(
+                        test.harness.peer.count(EndTxn),
+                        if code.is_ok() { 2 } else { 3 }
+                    ),
                     Err(TransactionError::Fatal(cause)) => {
                         assert!(cause.text.contains("may have committed"), "{cause}");
                     }
@@ -206,7 +218,8 @@ fn transaction_errors_11_repeated_commit_is_never_reported_as_aborted() {
     }
 }
 
-/// A failed lookup of the coordinator has sent no commit, so the refusal is that of the first attempt.
+/// A failed lookup of the coordinator has sent no commit, so the refusal is that of the first
+/// attempt.
 #[test]
 fn transaction_errors_11_commit_that_was_sent_only_once_can_be_abortable() {
     for version in [1, 2] {
@@ -220,7 +233,10 @@ fn transaction_errors_11_commit_that_was_sent_only_once_can_be_abortable() {
 
         let result = test.commit();
         assert!(test.coordinator.borrow().faults.is_empty(), "the lookup has failed");
-        assert!(matches!(result, Err(TransactionError::Abortable(_))), "version {version}: {result:?}");
+        assert!(
+            matches!(result, Err(TransactionError::Abortable(_))),
+            "version {version}: {result:?}"
+        );
         test.abort().unwrap();
     }
 }
@@ -282,7 +298,11 @@ fn transaction_errors_05_batch_after_a_retry_keeps_its_epoch() {
     test.send_now(0, "a");
     test.send_now(0, "b");
     test.commit().unwrap();
-    assert!(test.produced().iter().any(|batch| batch.response == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER));
+    assert!(
+        test.produced()
+            .iter()
+            .any(|batch| batch.response == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER)
+    );
     assert!(test.produced().iter().all(|batch| batch.header.producer_epoch == 0));
     assert_eq!(test.values(0), ["first", "a", "b"]);
 }
@@ -311,7 +331,8 @@ fn transaction_errors_01_long_busy_coordinator_gets_a_backoff() {
         let mut test = TransactionTest::ready(2);
         (0..28).for_each(|_| test.inject(api, Refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
         test.transact(0);
-        let is_soon: Vec<bool> = test.harness.peer.gaps(api).iter().map(|gap| *gap == ms(21)).collect();
+        let is_soon: Vec<bool> =
+            test.harness.peer.gaps(api).iter().map(|gap| *gap == ms(21)).collect();
         assert_eq!(is_soon, [&[true; 25][..], &[false; 3]].concat(), "{api}");
     }
 }
@@ -328,7 +349,9 @@ fn transaction_errors_02_failure_says_whether_it_is_temporary() {
         (TxnOffsetCommit, ErrorCode::GROUP_AUTHORIZATION_FAILED, false),
     ] {
         let (_, result) = run(2, api, code);
-        let Err(TransactionError::Abortable(failure)) = result else { panic!("{code}: {result:?}") };
+        let Err(TransactionError::Abortable(failure)) = result else {
+            panic!("{code}: {result:?}")
+        };
         assert_eq!(failure.is_temporary, is_temporary, "{code}");
     }
 }

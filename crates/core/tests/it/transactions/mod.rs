@@ -82,7 +82,10 @@ fn transactions_03_upgrade_waits_for_the_next_transaction() {
     test.commit().unwrap();
     assert_eq!(test.transact(0), (4, 1, 0));
     let requests = test.take_requests();
-    assert!(requests.ends_with("Produce 11, EndTxn 4, InitProducerId 5, Produce 13, EndTxn 5"), "{requests}");
+    assert!(
+        requests.ends_with("Produce 11, EndTxn 4, InitProducerId 5, Produce 13, EndTxn 5"),
+        "{requests}"
+    );
 }
 
 #[test]
@@ -93,7 +96,10 @@ fn transactions_04_batches_wait_for_one_addition() {
     let topic = test.topic();
     let sent = (0..3).map(|partition| test.send_to(&topic, partition, "v")).collect();
     test.harness.advance(ms(900));
-    assert_eq!(last::<AddPartitionsToTxnRequest>(&test).v3_and_below_topics[0].partitions, [0, 1, 2]);
+    assert_eq!(
+        last::<AddPartitionsToTxnRequest>(&test).v3_and_below_topics[0].partitions,
+        [0, 1, 2]
+    );
     assert_eq!(test.take_requests(), "AddPartitionsToTxn 3");
     assert!(test.outcomes(sent).iter().all(Result::is_ok));
     test.commit().unwrap();
@@ -166,14 +172,18 @@ fn transactions_08_each_transaction_has_its_own_epoch() {
     let test = TransactionTest::new(2, &[]);
     test.coordinator.borrow_mut().identity.1 = 32_764;
     let mut test = test.initialized();
-    assert_eq!([0; 3].map(|partition| test.transact(partition)), [(4, 32_765, 0), (4, 32_766, 0), (5, 0, 0)]);
+    assert_eq!(
+        [0; 3].map(|partition| test.transact(partition)),
+        [(4, 32_765, 0), (4, 32_766, 0), (5, 0, 0)]
+    );
 }
 
 #[test]
 fn transactions_09_only_the_same_call_follows_a_timeout() {
     let ends = [TransactionTest::commit, TransactionTest::abort];
     for (end, other, state) in [(ends[0], ends[1], "Committing"), (ends[1], ends[0], "Aborting")] {
-        let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
+        let mut test =
+            TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
         test.inject(EndTxn, Slow(secs(2)));
         assert_fails(
             end(&mut test),
@@ -204,7 +214,8 @@ fn transactions_09_abandoned_commit_reports_its_failure() {
 
 #[test]
 fn transactions_09_repeated_commit_waits_for_its_abort() {
-    let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
+    let mut test =
+        TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
     test.inject(EndTxn, Refuse(ErrorCode::TRANSACTION_ABORTABLE));
     test.inject(EndTxn, Slow(ms(1_500)));
     assert_fails(test.call(TransactionHandle::commit_or_abort), "max.block.ms");
@@ -214,7 +225,8 @@ fn transactions_09_repeated_commit_waits_for_its_abort() {
 
 #[test]
 fn transactions_09_failed_commit_and_abort_share_a_timeout() {
-    let mut test = TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
+    let mut test =
+        TransactionTest::new(2, &[("max.block.ms", "1000")]).initialized().with_record(0);
     for _ in 0..3 {
         test.inject(Produce, Refuse(ErrorCode::NOT_ENOUGH_REPLICAS));
     }
@@ -306,7 +318,9 @@ fn transactions_26_first_request_has_all_partitions() {
 #[test]
 fn transactions_26_first_request_waits_for_earlier_markers() {
     // The round trip, the responses until the markers are written, and the wait of the batch.
-    for (latency, responses, expected) in [(1, 0, 1), (1, 2, 3), (0, 18, 2), (1, 100, 20), (15, 100, 0)] {
+    for (latency, responses, expected) in
+        [(1, 0, 1), (1, 2, 3), (0, 18, 2), (1, 100, 20), (15, 100, 0)]
+    {
         let mut test = TransactionTest::ready(2);
         test.harness.peer.latency = ms(latency);
         test.transact(0);
@@ -338,7 +352,8 @@ fn transactions_28_two_phases_need_a_broker_that_has_them() {
 
 #[test]
 fn transactions_29_prepared_transaction_can_only_be_ended() {
-    let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
+    let mut test =
+        TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
     test.begin();
     let mut delivery = test.send(0, "v");
     assert_eq!(test.call(TransactionHandle::prepare), Ok(ProducerIdentity { id: 4, epoch: 0 }));
@@ -354,10 +369,13 @@ fn transactions_29_prepared_transaction_can_only_be_ended() {
 
 #[test]
 fn transactions_29_refused_commit_aborts_nothing() {
-    for code in
-        [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID, ErrorCode::INVALID_TXN_STATE]
-    {
-        let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
+    for code in [
+        ErrorCode::TRANSACTION_ABORTABLE,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::INVALID_TXN_STATE,
+    ] {
+        let mut test =
+            TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
         test.begin();
         let _delivery = test.send(0, "v");
         test.call(TransactionHandle::prepare).unwrap();
@@ -371,10 +389,13 @@ fn transactions_29_refused_commit_aborts_nothing() {
 /// No other system can rely on a transaction that was never prepared.
 #[test]
 fn transactions_29_refused_commit_without_a_prepare_is_abortable() {
-    for code in
-        [ErrorCode::TRANSACTION_ABORTABLE, ErrorCode::UNKNOWN_PRODUCER_ID, ErrorCode::INVALID_TXN_STATE]
-    {
-        let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
+    for code in [
+        ErrorCode::TRANSACTION_ABORTABLE,
+        ErrorCode::UNKNOWN_PRODUCER_ID,
+        ErrorCode::INVALID_TXN_STATE,
+    ] {
+        let mut test =
+            TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6).initialized();
         test.begin();
         let _prepared = test.send(0, "prepared");
         test.call(TransactionHandle::prepare).unwrap();
@@ -406,7 +427,8 @@ fn transactions_29_complete_commits_only_the_decided_state() {
         let mut test = TransactionTest::new(2, TWO_PHASES).with_max_version(InitProducerId, 6);
         test.coordinator.borrow_mut().identity.1 = 7;
         test.call(async |handle| handle.init(true).await).unwrap();
-        test.call(async |handle| handle.complete(Some(ProducerIdentity { id: 4, epoch })).await).unwrap();
+        test.call(async |handle| handle.complete(Some(ProducerIdentity { id: 4, epoch })).await)
+            .unwrap();
         assert_eq!(last::<EndTxnRequest>(&test).committed, is_committed);
         assert_eq!(test.transact(0), (4, 9, 0));
     }

@@ -48,7 +48,8 @@ fn transactions_19_former_coordinator_gets_records_again() {
     assert_eq!(test.transact(0), (4, 1, 0));
 }
 
-/// Broker 1 does not know yet that broker 3 has replaced it, so it has never heard of the transaction.
+/// Broker 1 does not know yet that broker 3 has replaced it, so it has never heard of the
+/// transaction.
 #[test]
 fn transaction_errors_09_refusal_of_a_former_coordinator_does_not_count() {
     for code in [
@@ -64,7 +65,10 @@ fn transaction_errors_09_refusal_of_a_former_coordinator_does_not_count() {
             test.coordinator.borrow_mut().node = 3;
             assert_eq!(test.commit(), Ok(()), "{code} {settings:?}");
             assert_eq!(brokers_asked(&test, EndTxn), [1, 3]);
-            assert!(!brokers_asked(&test, FindCoordinator).contains(&1), "broker 1 would name itself");
+            assert!(
+                !brokers_asked(&test, FindCoordinator).contains(&1),
+                "broker 1 would name itself"
+            );
         }
     }
 }
@@ -79,7 +83,8 @@ fn transaction_errors_09_refusal_of_the_new_coordinator_counts() {
     assert_eq!(brokers_asked(&test, EndTxn), [1, 3]);
 }
 
-/// The lookup could name a former coordinator, which would take the request for a repetition of the previous commit.
+/// The lookup could name a former coordinator, which would take the request for a repetition of the
+/// previous commit.
 #[test]
 fn transaction_errors_09_refusal_is_final_below_tv2() {
     let mut test = TransactionTest::ready(1).with_record(1);
@@ -99,7 +104,9 @@ fn transactions_20_init_is_repeated_only_after_a_close() {
     test.init().unwrap();
     let (peer, asked) = (&test.harness.peer, test.harness.peer.asked(InitProducerId));
     assert!(!peer.connections_of(1).contains(&asked[0].connection));
-    assert!(peer.closes.iter().all(|(at, address)| *address != Peer::address(1) || *at <= asked[1].at));
+    assert!(
+        peer.closes.iter().all(|(at, address)| *address != Peer::address(1) || *at <= asked[1].at)
+    );
     test.harness.advance(secs(20));
     assert_eq!(test.transact(0), (4, 1, 0));
 }
@@ -138,7 +145,10 @@ fn transactions_22_batch_is_taken_back_if_brokers_verify() {
         test.commit().unwrap();
         assert_eq!(test.harness.now - started < secs(30), is_taken_back);
         let moved = test.produced().pop().unwrap();
-        assert_eq!((moved.broker, moved.header.producer_epoch, moved.header.base_sequence), (3, 0, 1));
+        assert_eq!(
+            (moved.broker, moved.header.producer_epoch, moved.header.base_sequence),
+            (3, 0, 1)
+        );
         assert_eq!(test.transact(1), (4, 1, 0));
     }
 }
@@ -163,7 +173,10 @@ fn transactions_25_records_fail_at_the_transaction_timeout() {
     kill_host(&mut test, 2);
     test.harness.advance(secs(2));
     test.send(1, "v");
-    assert_fails(test.commit(), "t-1: timed out after `transaction.timeout.ms` (5s) waiting for broker 2");
+    assert_fails(
+        test.commit(),
+        "t-1: timed out after `transaction.timeout.ms` (5s) waiting for broker 2",
+    );
     assert_eq!(test.harness.now - test.produced()[0].at, secs(5));
     test.abort().unwrap();
     assert_eq!(test.transact(0), (4, 1, 0));
@@ -172,8 +185,9 @@ fn transactions_25_records_fail_at_the_transaction_timeout() {
 #[test]
 fn transactions_25_client_aborts_before_the_coordinator() {
     for version in [1, 2] {
-        let mut test =
-            TransactionTest::new(version, &[("transaction.timeout.ms", "5000")]).initialized().with_record(0);
+        let mut test = TransactionTest::new(version, &[("transaction.timeout.ms", "5000")])
+            .initialized()
+            .with_record(0);
         test.inject(EndTxn, Refuse(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
         test.harness.advance(secs(6));
         assert!(!last::<EndTxnRequest>(&test).committed);
@@ -186,7 +200,8 @@ fn transactions_25_client_aborts_before_the_coordinator() {
 
 #[test]
 fn transaction_errors_06_offsets_end_at_max_block() {
-    let mut test = TransactionTest::new(2, &[("max.block.ms", "5000")]).initialized().with_record(0);
+    let mut test =
+        TransactionTest::new(2, &[("max.block.ms", "5000")]).initialized().with_record(0);
     test.coordinator.borrow_mut().node = 2;
     test.harness.peer.broker(2).reach = Reach::Refuses;
     let result = test.send_offsets();
@@ -195,7 +210,8 @@ fn transaction_errors_06_offsets_end_at_max_block() {
     test.abort().unwrap();
 }
 
-/// A copy that reaches the coordinator within a second comes before the repeated request, and fences nothing.
+/// A copy that reaches the coordinator within a second comes before the repeated request, and
+/// fences nothing.
 #[test]
 fn transactions_20_repeated_init_waits_for_a_delayed_copy() {
     let mut test = TransactionTest::new(2, &[]);

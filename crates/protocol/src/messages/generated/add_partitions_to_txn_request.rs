@@ -172,12 +172,16 @@ impl AddPartitionsToTxnTransaction {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            transactional_id: dec
-                .string(true, "AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.transactional_id")?,
-            producer_id: dec.i64("AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.producer_id")?,
+            transactional_id: dec.string(
+                true,
+                "AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.transactional_id",
+            )?,
+            producer_id: dec
+                .i64("AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.producer_id")?,
             producer_epoch: dec
                 .i16("AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.producer_epoch")?,
-            verify_only: dec.bool("AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.verify_only")?,
+            verify_only: dec
+                .bool("AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction.verify_only")?,
             topics: dec.array(
                 true,
                 3,

@@ -71,16 +71,22 @@ impl Message for AddPartitionsToTxnResponse {
                 ErrorCode::NONE
             },
             results_by_transaction: if version >= 4 {
-                dec.array(flexible, 3, "AddPartitionsToTxnResponse.results_by_transaction", |dec| {
-                    AddPartitionsToTxnResult::read(dec, version)
-                })?
+                dec.array(
+                    flexible,
+                    3,
+                    "AddPartitionsToTxnResponse.results_by_transaction",
+                    |dec| AddPartitionsToTxnResult::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
             results_by_topic_v3_and_below: if version <= 3 {
-                dec.array(flexible, 3, "AddPartitionsToTxnResponse.results_by_topic_v3_and_below", |dec| {
-                    AddPartitionsToTxnTopicResult::read(dec, version)
-                })?
+                dec.array(
+                    flexible,
+                    3,
+                    "AddPartitionsToTxnResponse.results_by_topic_v3_and_below",
+                    |dec| AddPartitionsToTxnTopicResult::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
@@ -120,8 +126,10 @@ impl AddPartitionsToTxnResult {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            transactional_id: dec
-                .string(true, "AddPartitionsToTxnResponse.AddPartitionsToTxnResult.transactional_id")?,
+            transactional_id: dec.string(
+                true,
+                "AddPartitionsToTxnResponse.AddPartitionsToTxnResult.transactional_id",
+            )?,
             topic_results: dec.array(
                 true,
                 3,
@@ -147,7 +155,11 @@ pub struct AddPartitionsToTxnTopicResult {
 impl AddPartitionsToTxnTopicResult {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 3;
-        enc.string(&self.name, flexible, "AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult.name")?;
+        enc.string(
+            &self.name,
+            flexible,
+            "AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult.name",
+        )?;
         enc.array(
             &self.results_by_partition,
             flexible,
@@ -163,7 +175,10 @@ impl AddPartitionsToTxnTopicResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 3;
         let out = Self {
-            name: dec.string(flexible, "AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult.name")?,
+            name: dec.string(
+                flexible,
+                "AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult.name",
+            )?,
             results_by_partition: dec.array(
                 flexible,
                 6,

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `AddRaftVoterRequest` (API key 80), versions 0-1.
 #[derive(Debug, Clone, PartialEq)]
@@ -65,8 +67,9 @@ impl Message for AddRaftVoterRequest {
             timeout_ms: dec.i32("AddRaftVoterRequest.timeout_ms")?,
             voter_id: dec.i32("AddRaftVoterRequest.voter_id")?,
             voter_directory_id: dec.uuid("AddRaftVoterRequest.voter_directory_id")?,
-            listeners: dec
-                .array(true, 5, "AddRaftVoterRequest.listeners", |dec| Listener::read(dec, version))?,
+            listeners: dec.array(true, 5, "AddRaftVoterRequest.listeners", |dec| {
+                Listener::read(dec, version)
+            })?,
             ack_when_committed: if version == 1 {
                 dec.bool("AddRaftVoterRequest.ack_when_committed")?
             } else {

@@ -61,9 +61,12 @@ pub struct EntryData {
 impl EntryData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 1;
-        enc.array(&self.entity, flexible, "AlterClientQuotasRequest.EntryData.entity", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.entity,
+            flexible,
+            "AlterClientQuotasRequest.EntryData.entity",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.array(&self.ops, flexible, "AlterClientQuotasRequest.EntryData.ops", |enc, value| {
             value.write(enc, version)
         })?;
@@ -124,7 +127,8 @@ impl EntityData {
         let flexible = version == 1;
         let out = Self {
             entity_type: dec.string(flexible, "AlterClientQuotasRequest.EntityData.entity_type")?,
-            entity_name: dec.nullable_string(flexible, "AlterClientQuotasRequest.EntityData.entity_name")?,
+            entity_name: dec
+                .nullable_string(flexible, "AlterClientQuotasRequest.EntityData.entity_name")?,
         };
         if flexible {
             dec.skip_tagged_fields("AlterClientQuotasRequest.EntityData")?;

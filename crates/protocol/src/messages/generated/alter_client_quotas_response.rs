@@ -70,9 +70,12 @@ impl EntryData {
             flexible,
             "AlterClientQuotasResponse.EntryData.error_message",
         )?;
-        enc.array(&self.entity, flexible, "AlterClientQuotasResponse.EntryData.entity", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.entity,
+            flexible,
+            "AlterClientQuotasResponse.EntryData.entity",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -85,9 +88,12 @@ impl EntryData {
             error_code: dec.i16("AlterClientQuotasResponse.EntryData.error_code").map(ErrorCode)?,
             error_message: dec
                 .nullable_string(flexible, "AlterClientQuotasResponse.EntryData.error_message")?,
-            entity: dec.array(flexible, 3, "AlterClientQuotasResponse.EntryData.entity", |dec| {
-                EntityData::read(dec, version)
-            })?,
+            entity: dec.array(
+                flexible,
+                3,
+                "AlterClientQuotasResponse.EntryData.entity",
+                |dec| EntityData::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("AlterClientQuotasResponse.EntryData")?;
@@ -114,7 +120,11 @@ impl Default for EntityData {
 impl EntityData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 1;
-        enc.string(&self.entity_type, flexible, "AlterClientQuotasResponse.EntityData.entity_type")?;
+        enc.string(
+            &self.entity_type,
+            flexible,
+            "AlterClientQuotasResponse.EntityData.entity_type",
+        )?;
         enc.nullable_string(
             self.entity_name.as_deref(),
             flexible,
@@ -129,8 +139,10 @@ impl EntityData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 1;
         let out = Self {
-            entity_type: dec.string(flexible, "AlterClientQuotasResponse.EntityData.entity_type")?,
-            entity_name: dec.nullable_string(flexible, "AlterClientQuotasResponse.EntityData.entity_name")?,
+            entity_type: dec
+                .string(flexible, "AlterClientQuotasResponse.EntityData.entity_type")?,
+            entity_name: dec
+                .nullable_string(flexible, "AlterClientQuotasResponse.EntityData.entity_name")?,
         };
         if flexible {
             dec.skip_tagged_fields("AlterClientQuotasResponse.EntityData")?;

@@ -64,7 +64,11 @@ impl AlterConfigsResource {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 2;
         enc.i8(self.resource_type);
-        enc.string(&self.resource_name, flexible, "AlterConfigsRequest.AlterConfigsResource.resource_name")?;
+        enc.string(
+            &self.resource_name,
+            flexible,
+            "AlterConfigsRequest.AlterConfigsResource.resource_name",
+        )?;
         enc.array(
             &self.configs,
             flexible,
@@ -81,10 +85,14 @@ impl AlterConfigsResource {
         let flexible = version == 2;
         let out = Self {
             resource_type: dec.i8("AlterConfigsRequest.AlterConfigsResource.resource_type")?,
-            resource_name: dec.string(flexible, "AlterConfigsRequest.AlterConfigsResource.resource_name")?,
-            configs: dec.array(flexible, 3, "AlterConfigsRequest.AlterConfigsResource.configs", |dec| {
-                AlterableConfig::read(dec, version)
-            })?,
+            resource_name: dec
+                .string(flexible, "AlterConfigsRequest.AlterConfigsResource.resource_name")?,
+            configs: dec.array(
+                flexible,
+                3,
+                "AlterConfigsRequest.AlterConfigsResource.configs",
+                |dec| AlterableConfig::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("AlterConfigsRequest.AlterConfigsResource")?;
@@ -112,7 +120,11 @@ impl AlterableConfig {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 2;
         enc.string(&self.name, flexible, "AlterConfigsRequest.AlterableConfig.name")?;
-        enc.nullable_string(self.value.as_deref(), flexible, "AlterConfigsRequest.AlterableConfig.value")?;
+        enc.nullable_string(
+            self.value.as_deref(),
+            flexible,
+            "AlterConfigsRequest.AlterableConfig.value",
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }

@@ -99,9 +99,12 @@ impl AlterConfigsResourceResponse {
                 flexible,
                 "AlterConfigsResponse.AlterConfigsResourceResponse.error_message",
             )?,
-            resource_type: dec.i8("AlterConfigsResponse.AlterConfigsResourceResponse.resource_type")?,
-            resource_name: dec
-                .string(flexible, "AlterConfigsResponse.AlterConfigsResourceResponse.resource_name")?,
+            resource_type: dec
+                .i8("AlterConfigsResponse.AlterConfigsResourceResponse.resource_type")?,
+            resource_name: dec.string(
+                flexible,
+                "AlterConfigsResponse.AlterConfigsResourceResponse.resource_name",
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("AlterConfigsResponse.AlterConfigsResourceResponse")?;

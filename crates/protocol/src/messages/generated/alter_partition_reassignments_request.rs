@@ -35,9 +35,12 @@ impl Message for AlterPartitionReassignmentsRequest {
                 version,
             });
         }
-        enc.array(&self.topics, true, "AlterPartitionReassignmentsRequest.topics", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.topics,
+            true,
+            "AlterPartitionReassignmentsRequest.topics",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }

@@ -45,9 +45,12 @@ impl Message for AlterPartitionReassignmentsResponse {
             true,
             "AlterPartitionReassignmentsResponse.error_message",
         )?;
-        enc.array(&self.responses, true, "AlterPartitionReassignmentsResponse.responses", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.responses,
+            true,
+            "AlterPartitionReassignmentsResponse.responses",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -62,10 +65,14 @@ impl Message for AlterPartitionReassignmentsResponse {
                 true
             },
             error_code: dec.i16("AlterPartitionReassignmentsResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "AlterPartitionReassignmentsResponse.error_message")?,
-            responses: dec.array(true, 3, "AlterPartitionReassignmentsResponse.responses", |dec| {
-                ReassignableTopicResponse::read(dec, version)
-            })?,
+            error_message: dec
+                .nullable_string(true, "AlterPartitionReassignmentsResponse.error_message")?,
+            responses: dec.array(
+                true,
+                3,
+                "AlterPartitionReassignmentsResponse.responses",
+                |dec| ReassignableTopicResponse::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("AlterPartitionReassignmentsResponse")?;
 
@@ -84,7 +91,11 @@ pub struct ReassignableTopicResponse {
 
 impl ReassignableTopicResponse {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.name, true, "AlterPartitionReassignmentsResponse.ReassignableTopicResponse.name")?;
+        enc.string(
+            &self.name,
+            true,
+            "AlterPartitionReassignmentsResponse.ReassignableTopicResponse.name",
+        )?;
         enc.array(
             &self.partitions,
             true,
@@ -97,7 +108,10 @@ impl ReassignableTopicResponse {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            name: dec.string(true, "AlterPartitionReassignmentsResponse.ReassignableTopicResponse.name")?,
+            name: dec.string(
+                true,
+                "AlterPartitionReassignmentsResponse.ReassignableTopicResponse.name",
+            )?,
             partitions: dec.array(
                 true,
                 8,
@@ -143,8 +157,9 @@ impl ReassignablePartitionResponse {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition_index: dec
-                .i32("AlterPartitionReassignmentsResponse.ReassignablePartitionResponse.partition_index")?,
+            partition_index: dec.i32(
+                "AlterPartitionReassignmentsResponse.ReassignablePartitionResponse.partition_index",
+            )?,
             error_code: dec
                 .i16("AlterPartitionReassignmentsResponse.ReassignablePartitionResponse.error_code")
                 .map(ErrorCode)?,
@@ -153,7 +168,9 @@ impl ReassignablePartitionResponse {
                 "AlterPartitionReassignmentsResponse.ReassignablePartitionResponse.error_message",
             )?,
         };
-        dec.skip_tagged_fields("AlterPartitionReassignmentsResponse.ReassignablePartitionResponse")?;
+        dec.skip_tagged_fields(
+            "AlterPartitionReassignmentsResponse.ReassignablePartitionResponse",
+        )?;
 
         Ok(out)
     }

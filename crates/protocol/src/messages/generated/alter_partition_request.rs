@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `AlterPartitionRequest` (API key 56), versions 2-3.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,8 +41,9 @@ impl Message for AlterPartitionRequest {
         let out = Self {
             broker_id: dec.i32("AlterPartitionRequest.broker_id")?,
             broker_epoch: dec.i64("AlterPartitionRequest.broker_epoch")?,
-            topics: dec
-                .array(true, 18, "AlterPartitionRequest.topics", |dec| TopicData::read(dec, version))?,
+            topics: dec.array(true, 18, "AlterPartitionRequest.topics", |dec| {
+                TopicData::read(dec, version)
+            })?,
         };
         dec.skip_tagged_fields("AlterPartitionRequest")?;
 
@@ -65,9 +68,12 @@ pub struct TopicData {
 impl TopicData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.array(&self.partitions, true, "AlterPartitionRequest.TopicData.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "AlterPartitionRequest.TopicData.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -75,9 +81,12 @@ impl TopicData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("AlterPartitionRequest.TopicData.topic_id")?,
-            partitions: dec.array(true, 15, "AlterPartitionRequest.TopicData.partitions", |dec| {
-                PartitionData::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                15,
+                "AlterPartitionRequest.TopicData.partitions",
+                |dec| PartitionData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("AlterPartitionRequest.TopicData")?;
 
@@ -107,10 +116,15 @@ impl PartitionData {
         enc.i32(self.partition_index);
         enc.i32(self.leader_epoch);
         if version == 2 {
-            enc.array(&self.new_isr, true, "AlterPartitionRequest.PartitionData.new_isr", |enc, value| {
-                enc.i32(*value);
-                Ok(())
-            })?;
+            enc.array(
+                &self.new_isr,
+                true,
+                "AlterPartitionRequest.PartitionData.new_isr",
+                |enc, value| {
+                    enc.i32(*value);
+                    Ok(())
+                },
+            )?;
         } else if !self.new_isr.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "AlterPartitionRequest",
@@ -150,13 +164,17 @@ impl PartitionData {
                 Vec::new()
             },
             new_isr_with_epochs: if version == 3 {
-                dec.array(true, 13, "AlterPartitionRequest.PartitionData.new_isr_with_epochs", |dec| {
-                    BrokerState::read(dec, version)
-                })?
+                dec.array(
+                    true,
+                    13,
+                    "AlterPartitionRequest.PartitionData.new_isr_with_epochs",
+                    |dec| BrokerState::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
-            leader_recovery_state: dec.i8("AlterPartitionRequest.PartitionData.leader_recovery_state")?,
+            leader_recovery_state: dec
+                .i8("AlterPartitionRequest.PartitionData.leader_recovery_state")?,
             partition_epoch: dec.i32("AlterPartitionRequest.PartitionData.partition_epoch")?,
         };
         dec.skip_tagged_fields("AlterPartitionRequest.PartitionData")?;

@@ -33,8 +33,9 @@ impl Message for AlterPartitionResponse {
         let out = Self {
             throttle_time_ms: dec.i32("AlterPartitionResponse.throttle_time_ms")?,
             error_code: dec.i16("AlterPartitionResponse.error_code").map(ErrorCode)?,
-            topics: dec
-                .array(true, 18, "AlterPartitionResponse.topics", |dec| TopicData::read(dec, version))?,
+            topics: dec.array(true, 18, "AlterPartitionResponse.topics", |dec| {
+                TopicData::read(dec, version)
+            })?,
         };
         dec.skip_tagged_fields("AlterPartitionResponse")?;
 
@@ -54,9 +55,12 @@ pub struct TopicData {
 impl TopicData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.array(&self.partitions, true, "AlterPartitionResponse.TopicData.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "AlterPartitionResponse.TopicData.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -64,9 +68,12 @@ impl TopicData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("AlterPartitionResponse.TopicData.topic_id")?,
-            partitions: dec.array(true, 21, "AlterPartitionResponse.TopicData.partitions", |dec| {
-                PartitionData::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                21,
+                "AlterPartitionResponse.TopicData.partitions",
+                |dec| PartitionData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("AlterPartitionResponse.TopicData")?;
 
@@ -112,13 +119,16 @@ impl PartitionData {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition_index: dec.i32("AlterPartitionResponse.PartitionData.partition_index")?,
-            error_code: dec.i16("AlterPartitionResponse.PartitionData.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("AlterPartitionResponse.PartitionData.error_code")
+                .map(ErrorCode)?,
             leader_id: dec.i32("AlterPartitionResponse.PartitionData.leader_id")?,
             leader_epoch: dec.i32("AlterPartitionResponse.PartitionData.leader_epoch")?,
             isr: dec.array(true, 4, "AlterPartitionResponse.PartitionData.isr", |dec| {
                 dec.i32("AlterPartitionResponse.PartitionData.isr")
             })?,
-            leader_recovery_state: dec.i8("AlterPartitionResponse.PartitionData.leader_recovery_state")?,
+            leader_recovery_state: dec
+                .i8("AlterPartitionResponse.PartitionData.leader_recovery_state")?,
             partition_epoch: dec.i32("AlterPartitionResponse.PartitionData.partition_epoch")?,
         };
         dec.skip_tagged_fields("AlterPartitionResponse.PartitionData")?;

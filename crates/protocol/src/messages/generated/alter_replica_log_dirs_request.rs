@@ -100,7 +100,11 @@ pub struct AlterReplicaLogDirTopic {
 impl AlterReplicaLogDirTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 2;
-        enc.string(&self.name, flexible, "AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic.name")?;
+        enc.string(
+            &self.name,
+            flexible,
+            "AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic.name",
+        )?;
         enc.array(
             &self.partitions,
             flexible,
@@ -119,7 +123,8 @@ impl AlterReplicaLogDirTopic {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 2;
         let out = Self {
-            name: dec.string(flexible, "AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic.name")?,
+            name: dec
+                .string(flexible, "AlterReplicaLogDirsRequest.AlterReplicaLogDirTopic.name")?,
             partitions: dec.array(
                 flexible,
                 4,

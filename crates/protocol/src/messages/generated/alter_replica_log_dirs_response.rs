@@ -76,8 +76,10 @@ impl AlterReplicaLogDirTopicResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 2;
         let out = Self {
-            topic_name: dec
-                .string(flexible, "AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult.topic_name")?,
+            topic_name: dec.string(
+                flexible,
+                "AlterReplicaLogDirsResponse.AlterReplicaLogDirTopicResult.topic_name",
+            )?,
             partitions: dec.array(
                 flexible,
                 6,
@@ -115,14 +117,17 @@ impl AlterReplicaLogDirPartitionResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 2;
         let out = Self {
-            partition_index: dec
-                .i32("AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult.partition_index")?,
+            partition_index: dec.i32(
+                "AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult.partition_index",
+            )?,
             error_code: dec
                 .i16("AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult.error_code")
                 .map(ErrorCode)?,
         };
         if flexible {
-            dec.skip_tagged_fields("AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult")?;
+            dec.skip_tagged_fields(
+                "AlterReplicaLogDirsResponse.AlterReplicaLogDirPartitionResult",
+            )?;
         }
         Ok(out)
     }

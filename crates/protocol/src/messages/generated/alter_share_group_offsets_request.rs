@@ -114,7 +114,9 @@ impl AlterShareGroupOffsetsRequestPartition {
             start_offset: dec
                 .i64("AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition.start_offset")?,
         };
-        dec.skip_tagged_fields("AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition")?;
+        dec.skip_tagged_fields(
+            "AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition",
+        )?;
 
         Ok(out)
     }

@@ -28,9 +28,12 @@ impl Message for AlterShareGroupOffsetsResponse {
             true,
             "AlterShareGroupOffsetsResponse.error_message",
         )?;
-        enc.array(&self.responses, true, "AlterShareGroupOffsetsResponse.responses", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.responses,
+            true,
+            "AlterShareGroupOffsetsResponse.responses",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -40,7 +43,8 @@ impl Message for AlterShareGroupOffsetsResponse {
         let out = Self {
             throttle_time_ms: dec.i32("AlterShareGroupOffsetsResponse.throttle_time_ms")?,
             error_code: dec.i16("AlterShareGroupOffsetsResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "AlterShareGroupOffsetsResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "AlterShareGroupOffsetsResponse.error_message")?,
             responses: dec.array(true, 19, "AlterShareGroupOffsetsResponse.responses", |dec| {
                 AlterShareGroupOffsetsResponseTopic::read(dec, version)
             })?,
@@ -86,8 +90,9 @@ impl AlterShareGroupOffsetsResponseTopic {
                 true,
                 "AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponseTopic.topic_name",
             )?,
-            topic_id: dec
-                .uuid("AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponseTopic.topic_id")?,
+            topic_id: dec.uuid(
+                "AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponseTopic.topic_id",
+            )?,
             partitions: dec.array(
                 true,
                 8,
@@ -95,7 +100,9 @@ impl AlterShareGroupOffsetsResponseTopic {
                 |dec| AlterShareGroupOffsetsResponsePartition::read(dec, version),
             )?,
         };
-        dec.skip_tagged_fields("AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponseTopic")?;
+        dec.skip_tagged_fields(
+            "AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponseTopic",
+        )?;
 
         Ok(out)
     }
@@ -138,7 +145,9 @@ impl AlterShareGroupOffsetsResponsePartition {
                 "AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponsePartition.error_message",
             )?,
         };
-        dec.skip_tagged_fields("AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponsePartition")?;
+        dec.skip_tagged_fields(
+            "AlterShareGroupOffsetsResponse.AlterShareGroupOffsetsResponsePartition",
+        )?;
 
         Ok(out)
     }

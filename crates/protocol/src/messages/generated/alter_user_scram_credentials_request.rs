@@ -19,12 +19,18 @@ impl Message for AlterUserScramCredentialsRequest {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.deletions, true, "AlterUserScramCredentialsRequest.deletions", |enc, value| {
-            value.write(enc, version)
-        })?;
-        enc.array(&self.upsertions, true, "AlterUserScramCredentialsRequest.upsertions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.deletions,
+            true,
+            "AlterUserScramCredentialsRequest.deletions",
+            |enc, value| value.write(enc, version),
+        )?;
+        enc.array(
+            &self.upsertions,
+            true,
+            "AlterUserScramCredentialsRequest.upsertions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -35,9 +41,12 @@ impl Message for AlterUserScramCredentialsRequest {
             deletions: dec.array(true, 3, "AlterUserScramCredentialsRequest.deletions", |dec| {
                 ScramCredentialDeletion::read(dec, version)
             })?,
-            upsertions: dec.array(true, 9, "AlterUserScramCredentialsRequest.upsertions", |dec| {
-                ScramCredentialUpsertion::read(dec, version)
-            })?,
+            upsertions: dec.array(
+                true,
+                9,
+                "AlterUserScramCredentialsRequest.upsertions",
+                |dec| ScramCredentialUpsertion::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("AlterUserScramCredentialsRequest")?;
 
@@ -61,7 +70,11 @@ pub struct ScramCredentialDeletion {
 
 impl ScramCredentialDeletion {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.name, true, "AlterUserScramCredentialsRequest.ScramCredentialDeletion.name")?;
+        enc.string(
+            &self.name,
+            true,
+            "AlterUserScramCredentialsRequest.ScramCredentialDeletion.name",
+        )?;
         enc.i8(self.mechanism);
         enc.unsigned_varint(0);
         Ok(())
@@ -69,8 +82,10 @@ impl ScramCredentialDeletion {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            name: dec.string(true, "AlterUserScramCredentialsRequest.ScramCredentialDeletion.name")?,
-            mechanism: dec.i8("AlterUserScramCredentialsRequest.ScramCredentialDeletion.mechanism")?,
+            name: dec
+                .string(true, "AlterUserScramCredentialsRequest.ScramCredentialDeletion.name")?,
+            mechanism: dec
+                .i8("AlterUserScramCredentialsRequest.ScramCredentialDeletion.mechanism")?,
         };
         dec.skip_tagged_fields("AlterUserScramCredentialsRequest.ScramCredentialDeletion")?;
 
@@ -95,10 +110,18 @@ pub struct ScramCredentialUpsertion {
 
 impl ScramCredentialUpsertion {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.name, true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.name")?;
+        enc.string(
+            &self.name,
+            true,
+            "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.name",
+        )?;
         enc.i8(self.mechanism);
         enc.i32(self.iterations);
-        enc.bytes(&self.salt, true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salt")?;
+        enc.bytes(
+            &self.salt,
+            true,
+            "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salt",
+        )?;
         enc.bytes(
             &self.salted_password,
             true,
@@ -110,12 +133,18 @@ impl ScramCredentialUpsertion {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            name: dec.string(true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.name")?,
-            mechanism: dec.i8("AlterUserScramCredentialsRequest.ScramCredentialUpsertion.mechanism")?,
-            iterations: dec.i32("AlterUserScramCredentialsRequest.ScramCredentialUpsertion.iterations")?,
-            salt: dec.bytes(true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salt")?,
-            salted_password: dec
-                .bytes(true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salted_password")?,
+            name: dec
+                .string(true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.name")?,
+            mechanism: dec
+                .i8("AlterUserScramCredentialsRequest.ScramCredentialUpsertion.mechanism")?,
+            iterations: dec
+                .i32("AlterUserScramCredentialsRequest.ScramCredentialUpsertion.iterations")?,
+            salt: dec
+                .bytes(true, "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salt")?,
+            salted_password: dec.bytes(
+                true,
+                "AlterUserScramCredentialsRequest.ScramCredentialUpsertion.salted_password",
+            )?,
         };
         dec.skip_tagged_fields("AlterUserScramCredentialsRequest.ScramCredentialUpsertion")?;
 

@@ -18,9 +18,12 @@ impl Message for AlterUserScramCredentialsResponse {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
-        enc.array(&self.results, true, "AlterUserScramCredentialsResponse.results", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.results,
+            true,
+            "AlterUserScramCredentialsResponse.results",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -52,7 +55,11 @@ pub struct AlterUserScramCredentialsResult {
 
 impl Default for AlterUserScramCredentialsResult {
     fn default() -> Self {
-        Self { user: String::new(), error_code: ErrorCode::NONE, error_message: Some(String::new()) }
+        Self {
+            user: String::new(),
+            error_code: ErrorCode::NONE,
+            error_message: Some(String::new()),
+        }
     }
 }
 
@@ -75,8 +82,10 @@ impl AlterUserScramCredentialsResult {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            user: dec
-                .string(true, "AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult.user")?,
+            user: dec.string(
+                true,
+                "AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult.user",
+            )?,
             error_code: dec
                 .i16("AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult.error_code")
                 .map(ErrorCode)?,
@@ -85,7 +94,9 @@ impl AlterUserScramCredentialsResult {
                 "AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult.error_message",
             )?,
         };
-        dec.skip_tagged_fields("AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult")?;
+        dec.skip_tagged_fields(
+            "AlterUserScramCredentialsResponse.AlterUserScramCredentialsResult",
+        )?;
 
         Ok(out)
     }

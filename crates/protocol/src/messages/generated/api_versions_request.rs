@@ -34,7 +34,11 @@ impl Message for ApiVersionsRequest {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 3;
         if version >= 3 {
-            enc.string(&self.client_software_name, flexible, "ApiVersionsRequest.client_software_name")?;
+            enc.string(
+                &self.client_software_name,
+                flexible,
+                "ApiVersionsRequest.client_software_name",
+            )?;
         }
         if version >= 3 {
             enc.string(
@@ -44,7 +48,11 @@ impl Message for ApiVersionsRequest {
             )?;
         }
         if version == 5 {
-            enc.nullable_string(self.cluster_id.as_deref(), flexible, "ApiVersionsRequest.cluster_id")?;
+            enc.nullable_string(
+                self.cluster_id.as_deref(),
+                flexible,
+                "ApiVersionsRequest.cluster_id",
+            )?;
         }
         if version == 5 {
             enc.i32(self.node_id);

@@ -99,9 +99,14 @@ impl Message for ApiVersionsResponse {
         let flexible = version >= 3;
         let mut out = Self {
             error_code: dec.i16("ApiVersionsResponse.error_code").map(ErrorCode)?,
-            api_keys: dec
-                .array(flexible, 6, "ApiVersionsResponse.api_keys", |dec| ApiVersion::read(dec, version))?,
-            throttle_time_ms: if version >= 1 { dec.i32("ApiVersionsResponse.throttle_time_ms")? } else { 0 },
+            api_keys: dec.array(flexible, 6, "ApiVersionsResponse.api_keys", |dec| {
+                ApiVersion::read(dec, version)
+            })?,
+            throttle_time_ms: if version >= 1 {
+                dec.i32("ApiVersionsResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             supported_features: Vec::new(),
             finalized_features_epoch: -1,
             finalized_features: Vec::new(),
@@ -127,7 +132,8 @@ impl Message for ApiVersionsResponse {
                             })?;
                     }
                     3 => {
-                        out.zk_migration_ready = dec.bool("ApiVersionsResponse.zk_migration_ready")?;
+                        out.zk_migration_ready =
+                            dec.bool("ApiVersionsResponse.zk_migration_ready")?;
                     }
                     _ => return Ok(false),
                 }
@@ -230,8 +236,10 @@ impl FinalizedFeatureKey {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             name: dec.string(true, "ApiVersionsResponse.FinalizedFeatureKey.name")?,
-            max_version_level: dec.i16("ApiVersionsResponse.FinalizedFeatureKey.max_version_level")?,
-            min_version_level: dec.i16("ApiVersionsResponse.FinalizedFeatureKey.min_version_level")?,
+            max_version_level: dec
+                .i16("ApiVersionsResponse.FinalizedFeatureKey.max_version_level")?,
+            min_version_level: dec
+                .i16("ApiVersionsResponse.FinalizedFeatureKey.min_version_level")?,
         };
         dec.skip_tagged_fields("ApiVersionsResponse.FinalizedFeatureKey")?;
 

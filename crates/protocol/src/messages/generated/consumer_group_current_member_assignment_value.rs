@@ -97,7 +97,9 @@ impl TopicPartitions {
                 Ok(())
             },
         )?;
-        enc.unsigned_varint(u32::from(self.assignment_epochs.as_ref().is_none_or(|value| !value.is_empty())));
+        enc.unsigned_varint(u32::from(
+            self.assignment_epochs.as_ref().is_none_or(|value| !value.is_empty()),
+        ));
         if self.assignment_epochs.as_ref().is_none_or(|value| !value.is_empty()) {
             enc.tagged_field(
                 0,
@@ -121,12 +123,15 @@ impl TopicPartitions {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let mut out = Self {
-            topic_id: dec.uuid("ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions.topic_id")?,
+            topic_id: dec
+                .uuid("ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions.topic_id")?,
             partitions: dec.array(
                 true,
                 4,
                 "ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions.partitions",
-                |dec| dec.i32("ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions.partitions"),
+                |dec| {
+                    dec.i32("ConsumerGroupCurrentMemberAssignmentValue.TopicPartitions.partitions")
+                },
             )?,
             assignment_epochs: Some(Vec::new()),
         };

@@ -17,9 +17,12 @@ impl Message for ConsumerGroupDescribeRequest {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.group_ids, true, "ConsumerGroupDescribeRequest.group_ids", |enc, value| {
-            enc.string(value, true, "ConsumerGroupDescribeRequest.group_ids")
-        })?;
+        enc.array(
+            &self.group_ids,
+            true,
+            "ConsumerGroupDescribeRequest.group_ids",
+            |enc, value| enc.string(value, true, "ConsumerGroupDescribeRequest.group_ids"),
+        )?;
         enc.bool(self.include_authorized_operations);
         enc.unsigned_varint(0);
         Ok(())

@@ -87,10 +87,18 @@ impl DescribedGroup {
             "ConsumerGroupDescribeResponse.DescribedGroup.error_message",
         )?;
         enc.string(&self.group_id, true, "ConsumerGroupDescribeResponse.DescribedGroup.group_id")?;
-        enc.string(&self.group_state, true, "ConsumerGroupDescribeResponse.DescribedGroup.group_state")?;
+        enc.string(
+            &self.group_state,
+            true,
+            "ConsumerGroupDescribeResponse.DescribedGroup.group_state",
+        )?;
         enc.i32(self.group_epoch);
         enc.i32(self.assignment_epoch);
-        enc.string(&self.assignor_name, true, "ConsumerGroupDescribeResponse.DescribedGroup.assignor_name")?;
+        enc.string(
+            &self.assignor_name,
+            true,
+            "ConsumerGroupDescribeResponse.DescribedGroup.assignor_name",
+        )?;
         enc.array(
             &self.members,
             true,
@@ -104,17 +112,27 @@ impl DescribedGroup {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            error_code: dec.i16("ConsumerGroupDescribeResponse.DescribedGroup.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "ConsumerGroupDescribeResponse.DescribedGroup.error_message")?,
+            error_code: dec
+                .i16("ConsumerGroupDescribeResponse.DescribedGroup.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "ConsumerGroupDescribeResponse.DescribedGroup.error_message",
+            )?,
             group_id: dec.string(true, "ConsumerGroupDescribeResponse.DescribedGroup.group_id")?,
-            group_state: dec.string(true, "ConsumerGroupDescribeResponse.DescribedGroup.group_state")?,
+            group_state: dec
+                .string(true, "ConsumerGroupDescribeResponse.DescribedGroup.group_state")?,
             group_epoch: dec.i32("ConsumerGroupDescribeResponse.DescribedGroup.group_epoch")?,
-            assignment_epoch: dec.i32("ConsumerGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
-            assignor_name: dec.string(true, "ConsumerGroupDescribeResponse.DescribedGroup.assignor_name")?,
-            members: dec.array(true, 16, "ConsumerGroupDescribeResponse.DescribedGroup.members", |dec| {
-                Member::read(dec, version)
-            })?,
+            assignment_epoch: dec
+                .i32("ConsumerGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
+            assignor_name: dec
+                .string(true, "ConsumerGroupDescribeResponse.DescribedGroup.assignor_name")?,
+            members: dec.array(
+                true,
+                16,
+                "ConsumerGroupDescribeResponse.DescribedGroup.members",
+                |dec| Member::read(dec, version),
+            )?,
             authorized_operations: dec
                 .i32("ConsumerGroupDescribeResponse.DescribedGroup.authorized_operations")?,
         };
@@ -177,7 +195,11 @@ impl Member {
             true,
             "ConsumerGroupDescribeResponse.Member.instance_id",
         )?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "ConsumerGroupDescribeResponse.Member.rack_id")?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "ConsumerGroupDescribeResponse.Member.rack_id",
+        )?;
         enc.i32(self.member_epoch);
         enc.string(&self.client_id, true, "ConsumerGroupDescribeResponse.Member.client_id")?;
         enc.string(&self.client_host, true, "ConsumerGroupDescribeResponse.Member.client_host")?;
@@ -186,7 +208,11 @@ impl Member {
             true,
             "ConsumerGroupDescribeResponse.Member.subscribed_topic_names",
             |enc, value| {
-                enc.string(value, true, "ConsumerGroupDescribeResponse.Member.subscribed_topic_names")
+                enc.string(
+                    value,
+                    true,
+                    "ConsumerGroupDescribeResponse.Member.subscribed_topic_names",
+                )
             },
         )?;
         enc.nullable_string(
@@ -206,7 +232,8 @@ impl Member {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             member_id: dec.string(true, "ConsumerGroupDescribeResponse.Member.member_id")?,
-            instance_id: dec.nullable_string(true, "ConsumerGroupDescribeResponse.Member.instance_id")?,
+            instance_id: dec
+                .nullable_string(true, "ConsumerGroupDescribeResponse.Member.instance_id")?,
             rack_id: dec.nullable_string(true, "ConsumerGroupDescribeResponse.Member.rack_id")?,
             member_epoch: dec.i32("ConsumerGroupDescribeResponse.Member.member_epoch")?,
             client_id: dec.string(true, "ConsumerGroupDescribeResponse.Member.client_id")?,
@@ -215,10 +242,14 @@ impl Member {
                 true,
                 1,
                 "ConsumerGroupDescribeResponse.Member.subscribed_topic_names",
-                |dec| dec.string(true, "ConsumerGroupDescribeResponse.Member.subscribed_topic_names"),
+                |dec| {
+                    dec.string(true, "ConsumerGroupDescribeResponse.Member.subscribed_topic_names")
+                },
             )?,
-            subscribed_topic_regex: dec
-                .nullable_string(true, "ConsumerGroupDescribeResponse.Member.subscribed_topic_regex")?,
+            subscribed_topic_regex: dec.nullable_string(
+                true,
+                "ConsumerGroupDescribeResponse.Member.subscribed_topic_regex",
+            )?,
             assignment: Assignment::read(dec, version)?,
             target_assignment: Assignment::read(dec, version)?,
             member_type: if version == 1 {
@@ -247,7 +278,11 @@ pub struct TopicPartitions {
 impl TopicPartitions {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.string(&self.topic_name, true, "ConsumerGroupDescribeResponse.TopicPartitions.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            true,
+            "ConsumerGroupDescribeResponse.TopicPartitions.topic_name",
+        )?;
         enc.array(
             &self.partitions,
             true,
@@ -264,7 +299,8 @@ impl TopicPartitions {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ConsumerGroupDescribeResponse.TopicPartitions.topic_id")?,
-            topic_name: dec.string(true, "ConsumerGroupDescribeResponse.TopicPartitions.topic_name")?,
+            topic_name: dec
+                .string(true, "ConsumerGroupDescribeResponse.TopicPartitions.topic_name")?,
             partitions: dec.array(
                 true,
                 4,

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ConsumerGroupHeartbeatRequest` (API key 68), versions 0-1.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,14 +55,24 @@ impl Message for ConsumerGroupHeartbeatRequest {
         enc.string(&self.group_id, true, "ConsumerGroupHeartbeatRequest.group_id")?;
         enc.string(&self.member_id, true, "ConsumerGroupHeartbeatRequest.member_id")?;
         enc.i32(self.member_epoch);
-        enc.nullable_string(self.instance_id.as_deref(), true, "ConsumerGroupHeartbeatRequest.instance_id")?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "ConsumerGroupHeartbeatRequest.rack_id")?;
+        enc.nullable_string(
+            self.instance_id.as_deref(),
+            true,
+            "ConsumerGroupHeartbeatRequest.instance_id",
+        )?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "ConsumerGroupHeartbeatRequest.rack_id",
+        )?;
         enc.i32(self.rebalance_timeout_ms);
         enc.nullable_array(
             self.subscribed_topic_names.as_deref(),
             true,
             "ConsumerGroupHeartbeatRequest.subscribed_topic_names",
-            |enc, value| enc.string(value, true, "ConsumerGroupHeartbeatRequest.subscribed_topic_names"),
+            |enc, value| {
+                enc.string(value, true, "ConsumerGroupHeartbeatRequest.subscribed_topic_names")
+            },
         )?;
         if version == 1 {
             enc.nullable_string(
@@ -110,7 +122,8 @@ impl Message for ConsumerGroupHeartbeatRequest {
             } else {
                 None
             },
-            server_assignor: dec.nullable_string(true, "ConsumerGroupHeartbeatRequest.server_assignor")?,
+            server_assignor: dec
+                .nullable_string(true, "ConsumerGroupHeartbeatRequest.server_assignor")?,
             topic_partitions: dec.nullable_array(
                 true,
                 18,

@@ -34,7 +34,11 @@ impl Message for ConsumerGroupHeartbeatResponse {
             true,
             "ConsumerGroupHeartbeatResponse.error_message",
         )?;
-        enc.nullable_string(self.member_id.as_deref(), true, "ConsumerGroupHeartbeatResponse.member_id")?;
+        enc.nullable_string(
+            self.member_id.as_deref(),
+            true,
+            "ConsumerGroupHeartbeatResponse.member_id",
+        )?;
         enc.i32(self.member_epoch);
         enc.i32(self.heartbeat_interval_ms);
         match &self.assignment {
@@ -53,10 +57,12 @@ impl Message for ConsumerGroupHeartbeatResponse {
         let out = Self {
             throttle_time_ms: dec.i32("ConsumerGroupHeartbeatResponse.throttle_time_ms")?,
             error_code: dec.i16("ConsumerGroupHeartbeatResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "ConsumerGroupHeartbeatResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "ConsumerGroupHeartbeatResponse.error_message")?,
             member_id: dec.nullable_string(true, "ConsumerGroupHeartbeatResponse.member_id")?,
             member_epoch: dec.i32("ConsumerGroupHeartbeatResponse.member_epoch")?,
-            heartbeat_interval_ms: dec.i32("ConsumerGroupHeartbeatResponse.heartbeat_interval_ms")?,
+            heartbeat_interval_ms: dec
+                .i32("ConsumerGroupHeartbeatResponse.heartbeat_interval_ms")?,
             assignment: if dec.i8("ConsumerGroupHeartbeatResponse.assignment")? < 0 {
                 None
             } else {

@@ -54,14 +54,20 @@ impl Message for ConsumerGroupMemberMetadataValue {
             true,
             "ConsumerGroupMemberMetadataValue.instance_id",
         )?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "ConsumerGroupMemberMetadataValue.rack_id")?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "ConsumerGroupMemberMetadataValue.rack_id",
+        )?;
         enc.string(&self.client_id, true, "ConsumerGroupMemberMetadataValue.client_id")?;
         enc.string(&self.client_host, true, "ConsumerGroupMemberMetadataValue.client_host")?;
         enc.array(
             &self.subscribed_topic_names,
             true,
             "ConsumerGroupMemberMetadataValue.subscribed_topic_names",
-            |enc, value| enc.string(value, true, "ConsumerGroupMemberMetadataValue.subscribed_topic_names"),
+            |enc, value| {
+                enc.string(value, true, "ConsumerGroupMemberMetadataValue.subscribed_topic_names")
+            },
         )?;
         enc.nullable_string(
             self.subscribed_topic_regex.as_deref(),
@@ -78,16 +84,20 @@ impl Message for ConsumerGroupMemberMetadataValue {
             self.classic_member_metadata != Some(ClassicMemberMetadata::default()),
         ));
         if self.classic_member_metadata != Some(ClassicMemberMetadata::default()) {
-            enc.tagged_field(0, "ConsumerGroupMemberMetadataValue.classic_member_metadata", |enc| {
-                match &self.classic_member_metadata {
-                    None => enc.i8(0),
-                    Some(value) => {
-                        enc.i8(1);
-                        value.write(enc, version)?;
+            enc.tagged_field(
+                0,
+                "ConsumerGroupMemberMetadataValue.classic_member_metadata",
+                |enc| {
+                    match &self.classic_member_metadata {
+                        None => enc.i8(0),
+                        Some(value) => {
+                            enc.i8(1);
+                            value.write(enc, version)?;
+                        }
                     }
-                }
-                Ok(())
-            })?;
+                    Ok(())
+                },
+            )?;
         }
         Ok(())
     }
@@ -95,7 +105,8 @@ impl Message for ConsumerGroupMemberMetadataValue {
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let mut out = Self {
-            instance_id: dec.nullable_string(true, "ConsumerGroupMemberMetadataValue.instance_id")?,
+            instance_id: dec
+                .nullable_string(true, "ConsumerGroupMemberMetadataValue.instance_id")?,
             rack_id: dec.nullable_string(true, "ConsumerGroupMemberMetadataValue.rack_id")?,
             client_id: dec.string(true, "ConsumerGroupMemberMetadataValue.client_id")?,
             client_host: dec.string(true, "ConsumerGroupMemberMetadataValue.client_host")?,
@@ -107,15 +118,18 @@ impl Message for ConsumerGroupMemberMetadataValue {
             )?,
             subscribed_topic_regex: dec
                 .nullable_string(true, "ConsumerGroupMemberMetadataValue.subscribed_topic_regex")?,
-            rebalance_timeout_ms: dec.i32("ConsumerGroupMemberMetadataValue.rebalance_timeout_ms")?,
-            server_assignor: dec.nullable_string(true, "ConsumerGroupMemberMetadataValue.server_assignor")?,
+            rebalance_timeout_ms: dec
+                .i32("ConsumerGroupMemberMetadataValue.rebalance_timeout_ms")?,
+            server_assignor: dec
+                .nullable_string(true, "ConsumerGroupMemberMetadataValue.server_assignor")?,
             classic_member_metadata: Some(ClassicMemberMetadata::default()),
         };
         dec.tagged_fields("ConsumerGroupMemberMetadataValue", |tag, dec| {
             match tag {
                 0 => {
                     out.classic_member_metadata =
-                        if dec.i8("ConsumerGroupMemberMetadataValue.classic_member_metadata")? <= 0 {
+                        if dec.i8("ConsumerGroupMemberMetadataValue.classic_member_metadata")? <= 0
+                        {
                             None
                         } else {
                             Some(ClassicMemberMetadata::read(dec, version)?)
@@ -181,7 +195,11 @@ pub struct ClassicProtocol {
 impl ClassicProtocol {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.string(&self.name, true, "ConsumerGroupMemberMetadataValue.ClassicProtocol.name")?;
-        enc.bytes(&self.metadata, true, "ConsumerGroupMemberMetadataValue.ClassicProtocol.metadata")?;
+        enc.bytes(
+            &self.metadata,
+            true,
+            "ConsumerGroupMemberMetadataValue.ClassicProtocol.metadata",
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -189,7 +207,8 @@ impl ClassicProtocol {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             name: dec.string(true, "ConsumerGroupMemberMetadataValue.ClassicProtocol.name")?,
-            metadata: dec.bytes(true, "ConsumerGroupMemberMetadataValue.ClassicProtocol.metadata")?,
+            metadata: dec
+                .bytes(true, "ConsumerGroupMemberMetadataValue.ClassicProtocol.metadata")?,
         };
         dec.skip_tagged_fields("ConsumerGroupMemberMetadataValue.ClassicProtocol")?;
 

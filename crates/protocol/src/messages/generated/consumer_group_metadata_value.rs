@@ -30,7 +30,8 @@ impl Message for ConsumerGroupMetadataValue {
 
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
-        let mut out = Self { epoch: dec.i32("ConsumerGroupMetadataValue.epoch")?, metadata_hash: 0 };
+        let mut out =
+            Self { epoch: dec.i32("ConsumerGroupMetadataValue.epoch")?, metadata_hash: 0 };
         dec.tagged_fields("ConsumerGroupMetadataValue", |tag, dec| {
             match tag {
                 0 => {

@@ -15,9 +15,12 @@ impl Message for ConsumerGroupPartitionMetadataValue {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.topics, true, "ConsumerGroupPartitionMetadataValue.topics", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.topics,
+            true,
+            "ConsumerGroupPartitionMetadataValue.topics",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -51,7 +54,11 @@ pub struct TopicMetadata {
 impl TopicMetadata {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.string(&self.topic_name, true, "ConsumerGroupPartitionMetadataValue.TopicMetadata.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            true,
+            "ConsumerGroupPartitionMetadataValue.TopicMetadata.topic_name",
+        )?;
         enc.i32(self.num_partitions);
         enc.array(
             &self.partition_metadata,
@@ -66,8 +73,10 @@ impl TopicMetadata {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ConsumerGroupPartitionMetadataValue.TopicMetadata.topic_id")?,
-            topic_name: dec.string(true, "ConsumerGroupPartitionMetadataValue.TopicMetadata.topic_name")?,
-            num_partitions: dec.i32("ConsumerGroupPartitionMetadataValue.TopicMetadata.num_partitions")?,
+            topic_name: dec
+                .string(true, "ConsumerGroupPartitionMetadataValue.TopicMetadata.topic_name")?,
+            num_partitions: dec
+                .i32("ConsumerGroupPartitionMetadataValue.TopicMetadata.num_partitions")?,
             partition_metadata: dec.array(
                 true,
                 6,
@@ -98,7 +107,11 @@ impl PartitionMetadata {
             true,
             "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks",
             |enc, value| {
-                enc.string(value, true, "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks")
+                enc.string(
+                    value,
+                    true,
+                    "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks",
+                )
             },
         )?;
         enc.unsigned_varint(0);
@@ -107,12 +120,15 @@ impl PartitionMetadata {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition: dec.i32("ConsumerGroupPartitionMetadataValue.PartitionMetadata.partition")?,
+            partition: dec
+                .i32("ConsumerGroupPartitionMetadataValue.PartitionMetadata.partition")?,
             racks: dec.array(
                 true,
                 1,
                 "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks",
-                |dec| dec.string(true, "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks"),
+                |dec| {
+                    dec.string(true, "ConsumerGroupPartitionMetadataValue.PartitionMetadata.racks")
+                },
             )?,
         };
         dec.skip_tagged_fields("ConsumerGroupPartitionMetadataValue.PartitionMetadata")?;

@@ -18,7 +18,11 @@ impl Message for ConsumerGroupRegularExpressionKey {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.string(&self.group_id, false, "ConsumerGroupRegularExpressionKey.group_id")?;
-        enc.string(&self.regular_expression, false, "ConsumerGroupRegularExpressionKey.regular_expression")?;
+        enc.string(
+            &self.regular_expression,
+            false,
+            "ConsumerGroupRegularExpressionKey.regular_expression",
+        )?;
         Ok(())
     }
 
@@ -26,7 +30,8 @@ impl Message for ConsumerGroupRegularExpressionKey {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         Ok(Self {
             group_id: dec.string(false, "ConsumerGroupRegularExpressionKey.group_id")?,
-            regular_expression: dec.string(false, "ConsumerGroupRegularExpressionKey.regular_expression")?,
+            regular_expression: dec
+                .string(false, "ConsumerGroupRegularExpressionKey.regular_expression")?,
         })
     }
 }

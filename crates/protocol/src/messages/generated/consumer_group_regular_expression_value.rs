@@ -19,9 +19,12 @@ impl Message for ConsumerGroupRegularExpressionValue {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.topics, true, "ConsumerGroupRegularExpressionValue.topics", |enc, value| {
-            enc.string(value, true, "ConsumerGroupRegularExpressionValue.topics")
-        })?;
+        enc.array(
+            &self.topics,
+            true,
+            "ConsumerGroupRegularExpressionValue.topics",
+            |enc, value| enc.string(value, true, "ConsumerGroupRegularExpressionValue.topics"),
+        )?;
         enc.i64(self.version);
         enc.i64(self.timestamp);
         enc.unsigned_varint(0);

@@ -68,7 +68,8 @@ impl TopicPartition {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ConsumerGroupTargetAssignmentMemberValue.TopicPartition.topic_id")?,
+            topic_id: dec
+                .uuid("ConsumerGroupTargetAssignmentMemberValue.TopicPartition.topic_id")?,
             partitions: dec.array(
                 true,
                 4,

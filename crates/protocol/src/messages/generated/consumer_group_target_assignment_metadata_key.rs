@@ -21,7 +21,9 @@ impl Message for ConsumerGroupTargetAssignmentMetadataKey {
 
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
-        Ok(Self { group_id: dec.string(false, "ConsumerGroupTargetAssignmentMetadataKey.group_id")? })
+        Ok(Self {
+            group_id: dec.string(false, "ConsumerGroupTargetAssignmentMetadataKey.group_id")?,
+        })
     }
 }
 

@@ -20,10 +20,14 @@ impl Message for ConsumerGroupTargetAssignmentMetadataValue {
         enc.i32(self.assignment_epoch);
         enc.unsigned_varint(u32::from(self.assignment_timestamp != 0));
         if self.assignment_timestamp != 0 {
-            enc.tagged_field(0, "ConsumerGroupTargetAssignmentMetadataValue.assignment_timestamp", |enc| {
-                enc.i64(self.assignment_timestamp);
-                Ok(())
-            })?;
+            enc.tagged_field(
+                0,
+                "ConsumerGroupTargetAssignmentMetadataValue.assignment_timestamp",
+                |enc| {
+                    enc.i64(self.assignment_timestamp);
+                    Ok(())
+                },
+            )?;
         }
         Ok(())
     }
@@ -31,7 +35,8 @@ impl Message for ConsumerGroupTargetAssignmentMetadataValue {
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let mut out = Self {
-            assignment_epoch: dec.i32("ConsumerGroupTargetAssignmentMetadataValue.assignment_epoch")?,
+            assignment_epoch: dec
+                .i32("ConsumerGroupTargetAssignmentMetadataValue.assignment_epoch")?,
             assignment_timestamp: 0,
         };
         dec.tagged_fields("ConsumerGroupTargetAssignmentMetadataValue", |tag, dec| {

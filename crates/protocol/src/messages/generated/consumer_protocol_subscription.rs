@@ -40,7 +40,11 @@ impl Message for ConsumerProtocolSubscription {
         enc.array(&self.topics, false, "ConsumerProtocolSubscription.topics", |enc, value| {
             enc.string(value, false, "ConsumerProtocolSubscription.topics")
         })?;
-        enc.nullable_bytes(self.user_data.as_ref(), false, "ConsumerProtocolSubscription.user_data")?;
+        enc.nullable_bytes(
+            self.user_data.as_ref(),
+            false,
+            "ConsumerProtocolSubscription.user_data",
+        )?;
         if version >= 1 {
             enc.array(
                 &self.owned_partitions,
@@ -53,7 +57,11 @@ impl Message for ConsumerProtocolSubscription {
             enc.i32(self.generation_id);
         }
         if version == 3 {
-            enc.nullable_string(self.rack_id.as_deref(), false, "ConsumerProtocolSubscription.rack_id")?;
+            enc.nullable_string(
+                self.rack_id.as_deref(),
+                false,
+                "ConsumerProtocolSubscription.rack_id",
+            )?;
         }
         Ok(())
     }

@@ -39,7 +39,11 @@ impl Message for ControlledShutdownRequest {
         let flexible = version == 3;
         let out = Self {
             broker_id: dec.i32("ControlledShutdownRequest.broker_id")?,
-            broker_epoch: if version >= 2 { dec.i64("ControlledShutdownRequest.broker_epoch")? } else { -1 },
+            broker_epoch: if version >= 2 {
+                dec.i64("ControlledShutdownRequest.broker_epoch")?
+            } else {
+                -1
+            },
         };
         if flexible {
             dec.skip_tagged_fields("ControlledShutdownRequest")?;

@@ -62,7 +62,11 @@ pub struct RemainingPartition {
 impl RemainingPartition {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 3;
-        enc.string(&self.topic_name, flexible, "ControlledShutdownResponse.RemainingPartition.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            flexible,
+            "ControlledShutdownResponse.RemainingPartition.topic_name",
+        )?;
         enc.i32(self.partition_index);
         if flexible {
             enc.unsigned_varint(0);
@@ -73,8 +77,10 @@ impl RemainingPartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 3;
         let out = Self {
-            topic_name: dec.string(flexible, "ControlledShutdownResponse.RemainingPartition.topic_name")?,
-            partition_index: dec.i32("ControlledShutdownResponse.RemainingPartition.partition_index")?,
+            topic_name: dec
+                .string(flexible, "ControlledShutdownResponse.RemainingPartition.topic_name")?,
+            partition_index: dec
+                .i32("ControlledShutdownResponse.RemainingPartition.partition_index")?,
         };
         if flexible {
             dec.skip_tagged_fields("ControlledShutdownResponse.RemainingPartition")?;

@@ -29,8 +29,9 @@ impl Message for CreateAclsRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 2;
         let out = Self {
-            creations: dec
-                .array(flexible, 8, "CreateAclsRequest.creations", |dec| AclCreation::read(dec, version))?,
+            creations: dec.array(flexible, 8, "CreateAclsRequest.creations", |dec| {
+                AclCreation::read(dec, version)
+            })?,
         };
         if flexible {
             dec.skip_tagged_fields("CreateAclsRequest")?;

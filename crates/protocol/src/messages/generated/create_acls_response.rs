@@ -77,7 +77,9 @@ impl AclCreationResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            error_code: dec.i16("CreateAclsResponse.AclCreationResult.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("CreateAclsResponse.AclCreationResult.error_code")
+                .map(ErrorCode)?,
             error_message: dec
                 .nullable_string(flexible, "CreateAclsResponse.AclCreationResult.error_message")?,
         };

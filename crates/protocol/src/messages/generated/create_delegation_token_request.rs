@@ -59,9 +59,12 @@ impl Message for CreateDelegationTokenRequest {
                 version,
             });
         }
-        enc.array(&self.renewers, flexible, "CreateDelegationTokenRequest.renewers", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.renewers,
+            flexible,
+            "CreateDelegationTokenRequest.renewers",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.i64(self.max_lifetime_ms);
         if flexible {
             enc.unsigned_varint(0);
@@ -131,10 +134,14 @@ impl CreatableRenewers {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            principal_type: dec
-                .string(flexible, "CreateDelegationTokenRequest.CreatableRenewers.principal_type")?,
-            principal_name: dec
-                .string(flexible, "CreateDelegationTokenRequest.CreatableRenewers.principal_name")?,
+            principal_type: dec.string(
+                flexible,
+                "CreateDelegationTokenRequest.CreatableRenewers.principal_type",
+            )?,
+            principal_name: dec.string(
+                flexible,
+                "CreateDelegationTokenRequest.CreatableRenewers.principal_name",
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("CreateDelegationTokenRequest.CreatableRenewers")?;

@@ -87,12 +87,18 @@ impl Message for CreateDelegationTokenResponse {
             principal_type: dec.string(flexible, "CreateDelegationTokenResponse.principal_type")?,
             principal_name: dec.string(flexible, "CreateDelegationTokenResponse.principal_name")?,
             token_requester_principal_type: if version == 3 {
-                dec.string(flexible, "CreateDelegationTokenResponse.token_requester_principal_type")?
+                dec.string(
+                    flexible,
+                    "CreateDelegationTokenResponse.token_requester_principal_type",
+                )?
             } else {
                 String::new()
             },
             token_requester_principal_name: if version == 3 {
-                dec.string(flexible, "CreateDelegationTokenResponse.token_requester_principal_name")?
+                dec.string(
+                    flexible,
+                    "CreateDelegationTokenResponse.token_requester_principal_name",
+                )?
             } else {
                 String::new()
             },

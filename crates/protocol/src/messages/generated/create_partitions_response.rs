@@ -58,7 +58,11 @@ pub struct CreatePartitionsTopicResult {
 impl CreatePartitionsTopicResult {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 2;
-        enc.string(&self.name, flexible, "CreatePartitionsResponse.CreatePartitionsTopicResult.name")?;
+        enc.string(
+            &self.name,
+            flexible,
+            "CreatePartitionsResponse.CreatePartitionsTopicResult.name",
+        )?;
         enc.i16(self.error_code.0);
         enc.nullable_string(
             self.error_message.as_deref(),
@@ -74,7 +78,8 @@ impl CreatePartitionsTopicResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            name: dec.string(flexible, "CreatePartitionsResponse.CreatePartitionsTopicResult.name")?,
+            name: dec
+                .string(flexible, "CreatePartitionsResponse.CreatePartitionsTopicResult.name")?,
             error_code: dec
                 .i16("CreatePartitionsResponse.CreatePartitionsTopicResult.error_code")
                 .map(ErrorCode)?,

@@ -86,9 +86,12 @@ impl CreatableTopic {
             "CreateTopicsRequest.CreatableTopic.assignments",
             |enc, value| value.write(enc, version),
         )?;
-        enc.array(&self.configs, flexible, "CreateTopicsRequest.CreatableTopic.configs", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.configs,
+            flexible,
+            "CreateTopicsRequest.CreatableTopic.configs",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -101,12 +104,18 @@ impl CreatableTopic {
             name: dec.string(flexible, "CreateTopicsRequest.CreatableTopic.name")?,
             num_partitions: dec.i32("CreateTopicsRequest.CreatableTopic.num_partitions")?,
             replication_factor: dec.i16("CreateTopicsRequest.CreatableTopic.replication_factor")?,
-            assignments: dec.array(flexible, 6, "CreateTopicsRequest.CreatableTopic.assignments", |dec| {
-                CreatableReplicaAssignment::read(dec, version)
-            })?,
-            configs: dec.array(flexible, 3, "CreateTopicsRequest.CreatableTopic.configs", |dec| {
-                CreatableTopicConfig::read(dec, version)
-            })?,
+            assignments: dec.array(
+                flexible,
+                6,
+                "CreateTopicsRequest.CreatableTopic.assignments",
+                |dec| CreatableReplicaAssignment::read(dec, version),
+            )?,
+            configs: dec.array(
+                flexible,
+                3,
+                "CreateTopicsRequest.CreatableTopic.configs",
+                |dec| CreatableTopicConfig::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("CreateTopicsRequest.CreatableTopic")?;
@@ -146,7 +155,8 @@ impl CreatableReplicaAssignment {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 5;
         let out = Self {
-            partition_index: dec.i32("CreateTopicsRequest.CreatableReplicaAssignment.partition_index")?,
+            partition_index: dec
+                .i32("CreateTopicsRequest.CreatableReplicaAssignment.partition_index")?,
             broker_ids: dec.array(
                 flexible,
                 4,
@@ -195,7 +205,8 @@ impl CreatableTopicConfig {
         let flexible = version >= 5;
         let out = Self {
             name: dec.string(flexible, "CreateTopicsRequest.CreatableTopicConfig.name")?,
-            value: dec.nullable_string(flexible, "CreateTopicsRequest.CreatableTopicConfig.value")?,
+            value: dec
+                .nullable_string(flexible, "CreateTopicsRequest.CreatableTopicConfig.value")?,
         };
         if flexible {
             dec.skip_tagged_fields("CreateTopicsRequest.CreatableTopicConfig")?;

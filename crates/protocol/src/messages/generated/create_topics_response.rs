@@ -132,9 +132,13 @@ impl CreatableTopicResult {
             } else {
                 Uuid::ZERO
             },
-            error_code: dec.i16("CreateTopicsResponse.CreatableTopicResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(flexible, "CreateTopicsResponse.CreatableTopicResult.error_message")?,
+            error_code: dec
+                .i16("CreateTopicsResponse.CreatableTopicResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                flexible,
+                "CreateTopicsResponse.CreatableTopicResult.error_message",
+            )?,
             topic_config_error_code: ErrorCode::NONE,
             num_partitions: if version >= 5 {
                 dec.i32("CreateTopicsResponse.CreatableTopicResult.num_partitions")?
@@ -147,9 +151,12 @@ impl CreatableTopicResult {
                 -1
             },
             configs: if version >= 5 {
-                dec.nullable_array(flexible, 6, "CreateTopicsResponse.CreatableTopicResult.configs", |dec| {
-                    CreatableTopicConfigs::read(dec, version)
-                })?
+                dec.nullable_array(
+                    flexible,
+                    6,
+                    "CreateTopicsResponse.CreatableTopicResult.configs",
+                    |dec| CreatableTopicConfigs::read(dec, version),
+                )?
             } else {
                 Some(Vec::new())
             },
@@ -159,7 +166,9 @@ impl CreatableTopicResult {
                 match tag {
                     0 => {
                         out.topic_config_error_code = dec
-                            .i16("CreateTopicsResponse.CreatableTopicResult.topic_config_error_code")
+                            .i16(
+                                "CreateTopicsResponse.CreatableTopicResult.topic_config_error_code",
+                            )
                             .map(ErrorCode)?;
                     }
                     _ => return Ok(false),
@@ -201,7 +210,11 @@ impl Default for CreatableTopicConfigs {
 impl CreatableTopicConfigs {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.string(&self.name, true, "CreateTopicsResponse.CreatableTopicConfigs.name")?;
-        enc.nullable_string(self.value.as_deref(), true, "CreateTopicsResponse.CreatableTopicConfigs.value")?;
+        enc.nullable_string(
+            self.value.as_deref(),
+            true,
+            "CreateTopicsResponse.CreatableTopicConfigs.value",
+        )?;
         enc.bool(self.read_only);
         enc.i8(self.config_source);
         enc.bool(self.is_sensitive);

@@ -109,13 +109,18 @@ impl DeleteAclsFilter {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            resource_type_filter: dec.i8("DeleteAclsRequest.DeleteAclsFilter.resource_type_filter")?,
-            resource_name_filter: dec
-                .nullable_string(flexible, "DeleteAclsRequest.DeleteAclsFilter.resource_name_filter")?,
-            pattern_type_filter: dec.i8("DeleteAclsRequest.DeleteAclsFilter.pattern_type_filter")?,
+            resource_type_filter: dec
+                .i8("DeleteAclsRequest.DeleteAclsFilter.resource_type_filter")?,
+            resource_name_filter: dec.nullable_string(
+                flexible,
+                "DeleteAclsRequest.DeleteAclsFilter.resource_name_filter",
+            )?,
+            pattern_type_filter: dec
+                .i8("DeleteAclsRequest.DeleteAclsFilter.pattern_type_filter")?,
             principal_filter: dec
                 .nullable_string(flexible, "DeleteAclsRequest.DeleteAclsFilter.principal_filter")?,
-            host_filter: dec.nullable_string(flexible, "DeleteAclsRequest.DeleteAclsFilter.host_filter")?,
+            host_filter: dec
+                .nullable_string(flexible, "DeleteAclsRequest.DeleteAclsFilter.host_filter")?,
             operation: dec.i8("DeleteAclsRequest.DeleteAclsFilter.operation")?,
             permission_type: dec.i8("DeleteAclsRequest.DeleteAclsFilter.permission_type")?,
         };

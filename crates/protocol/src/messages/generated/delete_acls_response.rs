@@ -19,9 +19,12 @@ impl Message for DeleteAclsResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 2;
         enc.i32(self.throttle_time_ms);
-        enc.array(&self.filter_results, flexible, "DeleteAclsResponse.filter_results", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.filter_results,
+            flexible,
+            "DeleteAclsResponse.filter_results",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -57,7 +60,11 @@ pub struct DeleteAclsFilterResult {
 
 impl Default for DeleteAclsFilterResult {
     fn default() -> Self {
-        Self { error_code: ErrorCode::NONE, error_message: Some(String::new()), matching_acls: Vec::new() }
+        Self {
+            error_code: ErrorCode::NONE,
+            error_message: Some(String::new()),
+            matching_acls: Vec::new(),
+        }
     }
 }
 
@@ -85,9 +92,13 @@ impl DeleteAclsFilterResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            error_code: dec.i16("DeleteAclsResponse.DeleteAclsFilterResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(flexible, "DeleteAclsResponse.DeleteAclsFilterResult.error_message")?,
+            error_code: dec
+                .i16("DeleteAclsResponse.DeleteAclsFilterResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                flexible,
+                "DeleteAclsResponse.DeleteAclsFilterResult.error_message",
+            )?,
             matching_acls: dec.array(
                 flexible,
                 11,
@@ -151,9 +162,17 @@ impl DeleteAclsMatchingAcl {
             "DeleteAclsResponse.DeleteAclsMatchingAcl.error_message",
         )?;
         enc.i8(self.resource_type);
-        enc.string(&self.resource_name, flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.resource_name")?;
+        enc.string(
+            &self.resource_name,
+            flexible,
+            "DeleteAclsResponse.DeleteAclsMatchingAcl.resource_name",
+        )?;
         enc.i8(self.pattern_type);
-        enc.string(&self.principal, flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.principal")?;
+        enc.string(
+            &self.principal,
+            flexible,
+            "DeleteAclsResponse.DeleteAclsMatchingAcl.principal",
+        )?;
         enc.string(&self.host, flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.host")?;
         enc.i8(self.operation);
         enc.i8(self.permission_type);
@@ -166,13 +185,19 @@ impl DeleteAclsMatchingAcl {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            error_code: dec.i16("DeleteAclsResponse.DeleteAclsMatchingAcl.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.error_message")?,
+            error_code: dec
+                .i16("DeleteAclsResponse.DeleteAclsMatchingAcl.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                flexible,
+                "DeleteAclsResponse.DeleteAclsMatchingAcl.error_message",
+            )?,
             resource_type: dec.i8("DeleteAclsResponse.DeleteAclsMatchingAcl.resource_type")?,
-            resource_name: dec.string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.resource_name")?,
+            resource_name: dec
+                .string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.resource_name")?,
             pattern_type: dec.i8("DeleteAclsResponse.DeleteAclsMatchingAcl.pattern_type")?,
-            principal: dec.string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.principal")?,
+            principal: dec
+                .string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.principal")?,
             host: dec.string(flexible, "DeleteAclsResponse.DeleteAclsMatchingAcl.host")?,
             operation: dec.i8("DeleteAclsResponse.DeleteAclsMatchingAcl.operation")?,
             permission_type: dec.i8("DeleteAclsResponse.DeleteAclsMatchingAcl.permission_type")?,

@@ -16,9 +16,12 @@ impl Message for DeleteGroupsRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 2;
-        enc.array(&self.groups_names, flexible, "DeleteGroupsRequest.groups_names", |enc, value| {
-            enc.string(value, flexible, "DeleteGroupsRequest.groups_names")
-        })?;
+        enc.array(
+            &self.groups_names,
+            flexible,
+            "DeleteGroupsRequest.groups_names",
+            |enc, value| enc.string(value, flexible, "DeleteGroupsRequest.groups_names"),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }

@@ -77,9 +77,14 @@ impl DeletableGroupResult {
         let flexible = version >= 2;
         let out = Self {
             group_id: dec.string(flexible, "DeleteGroupsResponse.DeletableGroupResult.group_id")?,
-            error_code: dec.i16("DeleteGroupsResponse.DeletableGroupResult.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("DeleteGroupsResponse.DeletableGroupResult.error_code")
+                .map(ErrorCode)?,
             error_message: if version == 3 {
-                dec.nullable_string(flexible, "DeleteGroupsResponse.DeletableGroupResult.error_message")?
+                dec.nullable_string(
+                    flexible,
+                    "DeleteGroupsResponse.DeletableGroupResult.error_message",
+                )?
             } else {
                 None
             },

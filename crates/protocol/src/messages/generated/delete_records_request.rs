@@ -115,7 +115,8 @@ impl DeleteRecordsPartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 2;
         let out = Self {
-            partition_index: dec.i32("DeleteRecordsRequest.DeleteRecordsPartition.partition_index")?,
+            partition_index: dec
+                .i32("DeleteRecordsRequest.DeleteRecordsPartition.partition_index")?,
             offset: dec.i64("DeleteRecordsRequest.DeleteRecordsPartition.offset")?,
         };
         if flexible {

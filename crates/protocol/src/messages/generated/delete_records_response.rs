@@ -113,8 +113,10 @@ impl DeleteRecordsPartitionResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 2;
         let out = Self {
-            partition_index: dec.i32("DeleteRecordsResponse.DeleteRecordsPartitionResult.partition_index")?,
-            low_watermark: dec.i64("DeleteRecordsResponse.DeleteRecordsPartitionResult.low_watermark")?,
+            partition_index: dec
+                .i32("DeleteRecordsResponse.DeleteRecordsPartitionResult.partition_index")?,
+            low_watermark: dec
+                .i64("DeleteRecordsResponse.DeleteRecordsPartitionResult.low_watermark")?,
             error_code: dec
                 .i16("DeleteRecordsResponse.DeleteRecordsPartitionResult.error_code")
                 .map(ErrorCode)?,

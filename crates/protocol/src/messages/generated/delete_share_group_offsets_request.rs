@@ -69,7 +69,9 @@ impl DeleteShareGroupOffsetsRequestTopic {
                 "DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic.topic_name",
             )?,
         };
-        dec.skip_tagged_fields("DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic")?;
+        dec.skip_tagged_fields(
+            "DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic",
+        )?;
 
         Ok(out)
     }

@@ -28,9 +28,12 @@ impl Message for DeleteShareGroupOffsetsResponse {
             true,
             "DeleteShareGroupOffsetsResponse.error_message",
         )?;
-        enc.array(&self.responses, true, "DeleteShareGroupOffsetsResponse.responses", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.responses,
+            true,
+            "DeleteShareGroupOffsetsResponse.responses",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -40,7 +43,8 @@ impl Message for DeleteShareGroupOffsetsResponse {
         let out = Self {
             throttle_time_ms: dec.i32("DeleteShareGroupOffsetsResponse.throttle_time_ms")?,
             error_code: dec.i16("DeleteShareGroupOffsetsResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "DeleteShareGroupOffsetsResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "DeleteShareGroupOffsetsResponse.error_message")?,
             responses: dec.array(true, 21, "DeleteShareGroupOffsetsResponse.responses", |dec| {
                 DeleteShareGroupOffsetsResponseTopic::read(dec, version)
             })?,
@@ -98,7 +102,9 @@ impl DeleteShareGroupOffsetsResponseTopic {
                 "DeleteShareGroupOffsetsResponse.DeleteShareGroupOffsetsResponseTopic.error_message",
             )?,
         };
-        dec.skip_tagged_fields("DeleteShareGroupOffsetsResponse.DeleteShareGroupOffsetsResponseTopic")?;
+        dec.skip_tagged_fields(
+            "DeleteShareGroupOffsetsResponse.DeleteShareGroupOffsetsResponseTopic",
+        )?;
 
         Ok(out)
     }

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `DeleteShareGroupStateRequest` (API key 86), versions 0.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -97,7 +99,8 @@ impl PartitionData {
     }
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
-        let out = Self { partition: dec.i32("DeleteShareGroupStateRequest.PartitionData.partition")? };
+        let out =
+            Self { partition: dec.i32("DeleteShareGroupStateRequest.PartitionData.partition")? };
         dec.skip_tagged_fields("DeleteShareGroupStateRequest.PartitionData")?;
 
         Ok(out)

@@ -100,9 +100,13 @@ impl PartitionResult {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition: dec.i32("DeleteShareGroupStateResponse.PartitionResult.partition")?,
-            error_code: dec.i16("DeleteShareGroupStateResponse.PartitionResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "DeleteShareGroupStateResponse.PartitionResult.error_message")?,
+            error_code: dec
+                .i16("DeleteShareGroupStateResponse.PartitionResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "DeleteShareGroupStateResponse.PartitionResult.error_message",
+            )?,
         };
         dec.skip_tagged_fields("DeleteShareGroupStateResponse.PartitionResult")?;
 

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `DeleteTopicsRequest` (API key 20), versions 1-6.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -32,9 +34,12 @@ impl Message for DeleteTopicsRequest {
             });
         }
         if version <= 5 {
-            enc.array(&self.topic_names, flexible, "DeleteTopicsRequest.topic_names", |enc, value| {
-                enc.string(value, flexible, "DeleteTopicsRequest.topic_names")
-            })?;
+            enc.array(
+                &self.topic_names,
+                flexible,
+                "DeleteTopicsRequest.topic_names",
+                |enc, value| enc.string(value, flexible, "DeleteTopicsRequest.topic_names"),
+            )?;
         }
         enc.i32(self.timeout_ms);
         if flexible {
@@ -86,7 +91,11 @@ pub struct DeleteTopicState {
 
 impl DeleteTopicState {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.nullable_string(self.name.as_deref(), true, "DeleteTopicsRequest.DeleteTopicState.name")?;
+        enc.nullable_string(
+            self.name.as_deref(),
+            true,
+            "DeleteTopicsRequest.DeleteTopicState.name",
+        )?;
         enc.uuid(self.topic_id);
         enc.unsigned_varint(0);
         Ok(())

@@ -116,9 +116,14 @@ impl DeletableTopicResult {
             } else {
                 Uuid::ZERO
             },
-            error_code: dec.i16("DeleteTopicsResponse.DeletableTopicResult.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("DeleteTopicsResponse.DeletableTopicResult.error_code")
+                .map(ErrorCode)?,
             error_message: if version >= 5 {
-                dec.nullable_string(flexible, "DeleteTopicsResponse.DeletableTopicResult.error_message")?
+                dec.nullable_string(
+                    flexible,
+                    "DeleteTopicsResponse.DeletableTopicResult.error_message",
+                )?
             } else {
                 None
             },

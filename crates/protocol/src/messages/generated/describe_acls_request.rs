@@ -54,7 +54,11 @@ impl Message for DescribeAclsRequest {
             flexible,
             "DescribeAclsRequest.principal_filter",
         )?;
-        enc.nullable_string(self.host_filter.as_deref(), flexible, "DescribeAclsRequest.host_filter")?;
+        enc.nullable_string(
+            self.host_filter.as_deref(),
+            flexible,
+            "DescribeAclsRequest.host_filter",
+        )?;
         enc.i8(self.operation);
         enc.i8(self.permission_type);
         if flexible {
@@ -71,7 +75,8 @@ impl Message for DescribeAclsRequest {
             resource_name_filter: dec
                 .nullable_string(flexible, "DescribeAclsRequest.resource_name_filter")?,
             pattern_type_filter: dec.i8("DescribeAclsRequest.pattern_type_filter")?,
-            principal_filter: dec.nullable_string(flexible, "DescribeAclsRequest.principal_filter")?,
+            principal_filter: dec
+                .nullable_string(flexible, "DescribeAclsRequest.principal_filter")?,
             host_filter: dec.nullable_string(flexible, "DescribeAclsRequest.host_filter")?,
             operation: dec.i8("DescribeAclsRequest.operation")?,
             permission_type: dec.i8("DescribeAclsRequest.permission_type")?,

@@ -35,7 +35,11 @@ impl Message for DescribeAclsResponse {
         let flexible = version >= 2;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), flexible, "DescribeAclsResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            flexible,
+            "DescribeAclsResponse.error_message",
+        )?;
         enc.array(&self.resources, flexible, "DescribeAclsResponse.resources", |enc, value| {
             value.write(enc, version)
         })?;
@@ -86,11 +90,18 @@ impl DescribeAclsResource {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 2;
         enc.i8(self.resource_type);
-        enc.string(&self.resource_name, flexible, "DescribeAclsResponse.DescribeAclsResource.resource_name")?;
+        enc.string(
+            &self.resource_name,
+            flexible,
+            "DescribeAclsResponse.DescribeAclsResource.resource_name",
+        )?;
         enc.i8(self.pattern_type);
-        enc.array(&self.acls, flexible, "DescribeAclsResponse.DescribeAclsResource.acls", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.acls,
+            flexible,
+            "DescribeAclsResponse.DescribeAclsResource.acls",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -101,11 +112,15 @@ impl DescribeAclsResource {
         let flexible = version >= 2;
         let out = Self {
             resource_type: dec.i8("DescribeAclsResponse.DescribeAclsResource.resource_type")?,
-            resource_name: dec.string(flexible, "DescribeAclsResponse.DescribeAclsResource.resource_name")?,
+            resource_name: dec
+                .string(flexible, "DescribeAclsResponse.DescribeAclsResource.resource_name")?,
             pattern_type: dec.i8("DescribeAclsResponse.DescribeAclsResource.pattern_type")?,
-            acls: dec.array(flexible, 5, "DescribeAclsResponse.DescribeAclsResource.acls", |dec| {
-                AclDescription::read(dec, version)
-            })?,
+            acls: dec.array(
+                flexible,
+                5,
+                "DescribeAclsResponse.DescribeAclsResource.acls",
+                |dec| AclDescription::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeAclsResponse.DescribeAclsResource")?;

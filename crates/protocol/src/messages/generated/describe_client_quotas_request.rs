@@ -18,9 +18,12 @@ impl Message for DescribeClientQuotasRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version == 1;
-        enc.array(&self.components, flexible, "DescribeClientQuotasRequest.components", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.components,
+            flexible,
+            "DescribeClientQuotasRequest.components",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.bool(self.strict);
         if flexible {
             enc.unsigned_varint(0);
@@ -32,9 +35,12 @@ impl Message for DescribeClientQuotasRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version == 1;
         let out = Self {
-            components: dec.array(flexible, 4, "DescribeClientQuotasRequest.components", |dec| {
-                ComponentData::read(dec, version)
-            })?,
+            components: dec.array(
+                flexible,
+                4,
+                "DescribeClientQuotasRequest.components",
+                |dec| ComponentData::read(dec, version),
+            )?,
             strict: dec.bool("DescribeClientQuotasRequest.strict")?,
         };
         if flexible {
@@ -69,7 +75,11 @@ impl Default for ComponentData {
 impl ComponentData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 1;
-        enc.string(&self.entity_type, flexible, "DescribeClientQuotasRequest.ComponentData.entity_type")?;
+        enc.string(
+            &self.entity_type,
+            flexible,
+            "DescribeClientQuotasRequest.ComponentData.entity_type",
+        )?;
         enc.i8(self.match_type);
         enc.nullable_string(
             self.r#match.as_deref(),
@@ -85,9 +95,11 @@ impl ComponentData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 1;
         let out = Self {
-            entity_type: dec.string(flexible, "DescribeClientQuotasRequest.ComponentData.entity_type")?,
+            entity_type: dec
+                .string(flexible, "DescribeClientQuotasRequest.ComponentData.entity_type")?,
             match_type: dec.i8("DescribeClientQuotasRequest.ComponentData.match_type")?,
-            r#match: dec.nullable_string(flexible, "DescribeClientQuotasRequest.ComponentData.match")?,
+            r#match: dec
+                .nullable_string(flexible, "DescribeClientQuotasRequest.ComponentData.match")?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeClientQuotasRequest.ComponentData")?;

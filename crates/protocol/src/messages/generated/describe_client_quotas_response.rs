@@ -58,10 +58,14 @@ impl Message for DescribeClientQuotasResponse {
         let out = Self {
             throttle_time_ms: dec.i32("DescribeClientQuotasResponse.throttle_time_ms")?,
             error_code: dec.i16("DescribeClientQuotasResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(flexible, "DescribeClientQuotasResponse.error_message")?,
-            entries: dec.nullable_array(flexible, 3, "DescribeClientQuotasResponse.entries", |dec| {
-                EntryData::read(dec, version)
-            })?,
+            error_message: dec
+                .nullable_string(flexible, "DescribeClientQuotasResponse.error_message")?,
+            entries: dec.nullable_array(
+                flexible,
+                3,
+                "DescribeClientQuotasResponse.entries",
+                |dec| EntryData::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeClientQuotasResponse")?;
@@ -82,12 +86,18 @@ pub struct EntryData {
 impl EntryData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 1;
-        enc.array(&self.entity, flexible, "DescribeClientQuotasResponse.EntryData.entity", |enc, value| {
-            value.write(enc, version)
-        })?;
-        enc.array(&self.values, flexible, "DescribeClientQuotasResponse.EntryData.values", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.entity,
+            flexible,
+            "DescribeClientQuotasResponse.EntryData.entity",
+            |enc, value| value.write(enc, version),
+        )?;
+        enc.array(
+            &self.values,
+            flexible,
+            "DescribeClientQuotasResponse.EntryData.values",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -97,12 +107,18 @@ impl EntryData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 1;
         let out = Self {
-            entity: dec.array(flexible, 3, "DescribeClientQuotasResponse.EntryData.entity", |dec| {
-                EntityData::read(dec, version)
-            })?,
-            values: dec.array(flexible, 10, "DescribeClientQuotasResponse.EntryData.values", |dec| {
-                ValueData::read(dec, version)
-            })?,
+            entity: dec.array(
+                flexible,
+                3,
+                "DescribeClientQuotasResponse.EntryData.entity",
+                |dec| EntityData::read(dec, version),
+            )?,
+            values: dec.array(
+                flexible,
+                10,
+                "DescribeClientQuotasResponse.EntryData.values",
+                |dec| ValueData::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeClientQuotasResponse.EntryData")?;
@@ -129,7 +145,11 @@ impl Default for EntityData {
 impl EntityData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 1;
-        enc.string(&self.entity_type, flexible, "DescribeClientQuotasResponse.EntityData.entity_type")?;
+        enc.string(
+            &self.entity_type,
+            flexible,
+            "DescribeClientQuotasResponse.EntityData.entity_type",
+        )?;
         enc.nullable_string(
             self.entity_name.as_deref(),
             flexible,
@@ -144,7 +164,8 @@ impl EntityData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 1;
         let out = Self {
-            entity_type: dec.string(flexible, "DescribeClientQuotasResponse.EntityData.entity_type")?,
+            entity_type: dec
+                .string(flexible, "DescribeClientQuotasResponse.EntityData.entity_type")?,
             entity_name: dec
                 .nullable_string(flexible, "DescribeClientQuotasResponse.EntityData.entity_name")?,
         };

@@ -15,7 +15,11 @@ pub struct DescribeClusterRequest {
 
 impl Default for DescribeClusterRequest {
     fn default() -> Self {
-        Self { include_cluster_authorized_operations: false, endpoint_type: 1, include_fenced_brokers: false }
+        Self {
+            include_cluster_authorized_operations: false,
+            endpoint_type: 1,
+            include_fenced_brokers: false,
+        }
     }
 }
 
@@ -53,7 +57,11 @@ impl Message for DescribeClusterRequest {
         let out = Self {
             include_cluster_authorized_operations: dec
                 .bool("DescribeClusterRequest.include_cluster_authorized_operations")?,
-            endpoint_type: if version >= 1 { dec.i8("DescribeClusterRequest.endpoint_type")? } else { 1 },
+            endpoint_type: if version >= 1 {
+                dec.i8("DescribeClusterRequest.endpoint_type")?
+            } else {
+                1
+            },
             include_fenced_brokers: if version == 2 {
                 dec.bool("DescribeClusterRequest.include_fenced_brokers")?
             } else {

@@ -46,7 +46,11 @@ impl Message for DescribeClusterResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), true, "DescribeClusterResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            true,
+            "DescribeClusterResponse.error_message",
+        )?;
         if version >= 1 {
             enc.i8(self.endpoint_type);
         } else if self.endpoint_type != 1 {
@@ -72,7 +76,11 @@ impl Message for DescribeClusterResponse {
             throttle_time_ms: dec.i32("DescribeClusterResponse.throttle_time_ms")?,
             error_code: dec.i16("DescribeClusterResponse.error_code").map(ErrorCode)?,
             error_message: dec.nullable_string(true, "DescribeClusterResponse.error_message")?,
-            endpoint_type: if version >= 1 { dec.i8("DescribeClusterResponse.endpoint_type")? } else { 1 },
+            endpoint_type: if version >= 1 {
+                dec.i8("DescribeClusterResponse.endpoint_type")?
+            } else {
+                1
+            },
             cluster_id: dec.string(true, "DescribeClusterResponse.cluster_id")?,
             controller_id: dec.i32("DescribeClusterResponse.controller_id")?,
             brokers: dec.array(true, 11, "DescribeClusterResponse.brokers", |dec| {
@@ -130,7 +138,8 @@ impl DescribeClusterBroker {
             broker_id: dec.i32("DescribeClusterResponse.DescribeClusterBroker.broker_id")?,
             host: dec.string(true, "DescribeClusterResponse.DescribeClusterBroker.host")?,
             port: dec.i32("DescribeClusterResponse.DescribeClusterBroker.port")?,
-            rack: dec.nullable_string(true, "DescribeClusterResponse.DescribeClusterBroker.rack")?,
+            rack: dec
+                .nullable_string(true, "DescribeClusterResponse.DescribeClusterBroker.rack")?,
             is_fenced: if version == 2 {
                 dec.bool("DescribeClusterResponse.DescribeClusterBroker.is_fenced")?
             } else {

@@ -78,7 +78,11 @@ pub struct DescribeConfigsResource {
 
 impl Default for DescribeConfigsResource {
     fn default() -> Self {
-        Self { resource_type: 0, resource_name: String::new(), configuration_keys: Some(Vec::new()) }
+        Self {
+            resource_type: 0,
+            resource_name: String::new(),
+            configuration_keys: Some(Vec::new()),
+        }
     }
 }
 
@@ -112,7 +116,8 @@ impl DescribeConfigsResource {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            resource_type: dec.i8("DescribeConfigsRequest.DescribeConfigsResource.resource_type")?,
+            resource_type: dec
+                .i8("DescribeConfigsRequest.DescribeConfigsResource.resource_type")?,
             resource_name: dec
                 .string(flexible, "DescribeConfigsRequest.DescribeConfigsResource.resource_name")?,
             configuration_keys: dec.nullable_array(
@@ -120,7 +125,10 @@ impl DescribeConfigsResource {
                 1,
                 "DescribeConfigsRequest.DescribeConfigsResource.configuration_keys",
                 |dec| {
-                    dec.string(flexible, "DescribeConfigsRequest.DescribeConfigsResource.configuration_keys")
+                    dec.string(
+                        flexible,
+                        "DescribeConfigsRequest.DescribeConfigsResource.configuration_keys",
+                    )
                 },
             )?,
         };

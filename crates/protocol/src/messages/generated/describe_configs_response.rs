@@ -101,9 +101,13 @@ impl DescribeConfigsResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            error_code: dec.i16("DescribeConfigsResponse.DescribeConfigsResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(flexible, "DescribeConfigsResponse.DescribeConfigsResult.error_message")?,
+            error_code: dec
+                .i16("DescribeConfigsResponse.DescribeConfigsResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                flexible,
+                "DescribeConfigsResponse.DescribeConfigsResult.error_message",
+            )?,
             resource_type: dec.i8("DescribeConfigsResponse.DescribeConfigsResult.resource_type")?,
             resource_name: dec
                 .string(flexible, "DescribeConfigsResponse.DescribeConfigsResult.resource_name")?,
@@ -160,7 +164,11 @@ impl Default for DescribeConfigsResourceResult {
 impl DescribeConfigsResourceResult {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 4;
-        enc.string(&self.name, flexible, "DescribeConfigsResponse.DescribeConfigsResourceResult.name")?;
+        enc.string(
+            &self.name,
+            flexible,
+            "DescribeConfigsResponse.DescribeConfigsResourceResult.name",
+        )?;
         enc.nullable_string(
             self.value.as_deref(),
             flexible,
@@ -194,12 +202,18 @@ impl DescribeConfigsResourceResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            name: dec.string(flexible, "DescribeConfigsResponse.DescribeConfigsResourceResult.name")?,
-            value: dec
-                .nullable_string(flexible, "DescribeConfigsResponse.DescribeConfigsResourceResult.value")?,
-            read_only: dec.bool("DescribeConfigsResponse.DescribeConfigsResourceResult.read_only")?,
-            config_source: dec.i8("DescribeConfigsResponse.DescribeConfigsResourceResult.config_source")?,
-            is_sensitive: dec.bool("DescribeConfigsResponse.DescribeConfigsResourceResult.is_sensitive")?,
+            name: dec
+                .string(flexible, "DescribeConfigsResponse.DescribeConfigsResourceResult.name")?,
+            value: dec.nullable_string(
+                flexible,
+                "DescribeConfigsResponse.DescribeConfigsResourceResult.value",
+            )?,
+            read_only: dec
+                .bool("DescribeConfigsResponse.DescribeConfigsResourceResult.read_only")?,
+            config_source: dec
+                .i8("DescribeConfigsResponse.DescribeConfigsResourceResult.config_source")?,
+            is_sensitive: dec
+                .bool("DescribeConfigsResponse.DescribeConfigsResourceResult.is_sensitive")?,
             synonyms: dec.array(
                 flexible,
                 4,
@@ -264,7 +278,10 @@ impl DescribeConfigsSynonym {
         let flexible = version == 4;
         let out = Self {
             name: dec.string(flexible, "DescribeConfigsResponse.DescribeConfigsSynonym.name")?,
-            value: dec.nullable_string(flexible, "DescribeConfigsResponse.DescribeConfigsSynonym.value")?,
+            value: dec.nullable_string(
+                flexible,
+                "DescribeConfigsResponse.DescribeConfigsSynonym.value",
+            )?,
             source: dec.i8("DescribeConfigsResponse.DescribeConfigsSynonym.source")?,
         };
         if flexible {

@@ -38,9 +38,12 @@ impl Message for DescribeDelegationTokenRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 2;
         let out = Self {
-            owners: dec.nullable_array(flexible, 3, "DescribeDelegationTokenRequest.owners", |dec| {
-                DescribeDelegationTokenOwner::read(dec, version)
-            })?,
+            owners: dec.nullable_array(
+                flexible,
+                3,
+                "DescribeDelegationTokenRequest.owners",
+                |dec| DescribeDelegationTokenOwner::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeDelegationTokenRequest")?;

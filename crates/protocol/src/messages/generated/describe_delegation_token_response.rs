@@ -23,9 +23,12 @@ impl Message for DescribeDelegationTokenResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 2;
         enc.i16(self.error_code.0);
-        enc.array(&self.tokens, flexible, "DescribeDelegationTokenResponse.tokens", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.tokens,
+            flexible,
+            "DescribeDelegationTokenResponse.tokens",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.i32(self.throttle_time_ms);
         if flexible {
             enc.unsigned_varint(0);
@@ -122,7 +125,11 @@ impl DescribedDelegationToken {
             flexible,
             "DescribeDelegationTokenResponse.DescribedDelegationToken.token_id",
         )?;
-        enc.bytes(&self.hmac, flexible, "DescribeDelegationTokenResponse.DescribedDelegationToken.hmac")?;
+        enc.bytes(
+            &self.hmac,
+            flexible,
+            "DescribeDelegationTokenResponse.DescribedDelegationToken.hmac",
+        )?;
         enc.array(
             &self.renewers,
             flexible,
@@ -168,9 +175,12 @@ impl DescribedDelegationToken {
                 .i64("DescribeDelegationTokenResponse.DescribedDelegationToken.expiry_timestamp")?,
             max_timestamp: dec
                 .i64("DescribeDelegationTokenResponse.DescribedDelegationToken.max_timestamp")?,
-            token_id: dec
-                .string(flexible, "DescribeDelegationTokenResponse.DescribedDelegationToken.token_id")?,
-            hmac: dec.bytes(flexible, "DescribeDelegationTokenResponse.DescribedDelegationToken.hmac")?,
+            token_id: dec.string(
+                flexible,
+                "DescribeDelegationTokenResponse.DescribedDelegationToken.token_id",
+            )?,
+            hmac: dec
+                .bytes(flexible, "DescribeDelegationTokenResponse.DescribedDelegationToken.hmac")?,
             renewers: dec.array(
                 flexible,
                 3,
@@ -226,7 +236,9 @@ impl DescribedDelegationTokenRenewer {
             )?,
         };
         if flexible {
-            dec.skip_tagged_fields("DescribeDelegationTokenResponse.DescribedDelegationTokenRenewer")?;
+            dec.skip_tagged_fields(
+                "DescribeDelegationTokenResponse.DescribedDelegationTokenRenewer",
+            )?;
         }
         Ok(out)
     }

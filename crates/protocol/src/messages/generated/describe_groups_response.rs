@@ -106,12 +106,27 @@ impl DescribedGroup {
             });
         }
         enc.string(&self.group_id, flexible, "DescribeGroupsResponse.DescribedGroup.group_id")?;
-        enc.string(&self.group_state, flexible, "DescribeGroupsResponse.DescribedGroup.group_state")?;
-        enc.string(&self.protocol_type, flexible, "DescribeGroupsResponse.DescribedGroup.protocol_type")?;
-        enc.string(&self.protocol_data, flexible, "DescribeGroupsResponse.DescribedGroup.protocol_data")?;
-        enc.array(&self.members, flexible, "DescribeGroupsResponse.DescribedGroup.members", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.string(
+            &self.group_state,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroup.group_state",
+        )?;
+        enc.string(
+            &self.protocol_type,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroup.protocol_type",
+        )?;
+        enc.string(
+            &self.protocol_data,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroup.protocol_data",
+        )?;
+        enc.array(
+            &self.members,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroup.members",
+            |enc, value| value.write(enc, version),
+        )?;
         if version >= 3 {
             enc.i32(self.authorized_operations);
         } else if self.authorized_operations != i32::MIN {
@@ -130,19 +145,30 @@ impl DescribedGroup {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 5;
         let out = Self {
-            error_code: dec.i16("DescribeGroupsResponse.DescribedGroup.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("DescribeGroupsResponse.DescribedGroup.error_code")
+                .map(ErrorCode)?,
             error_message: if version == 6 {
-                dec.nullable_string(flexible, "DescribeGroupsResponse.DescribedGroup.error_message")?
+                dec.nullable_string(
+                    flexible,
+                    "DescribeGroupsResponse.DescribedGroup.error_message",
+                )?
             } else {
                 None
             },
             group_id: dec.string(flexible, "DescribeGroupsResponse.DescribedGroup.group_id")?,
-            group_state: dec.string(flexible, "DescribeGroupsResponse.DescribedGroup.group_state")?,
-            protocol_type: dec.string(flexible, "DescribeGroupsResponse.DescribedGroup.protocol_type")?,
-            protocol_data: dec.string(flexible, "DescribeGroupsResponse.DescribedGroup.protocol_data")?,
-            members: dec.array(flexible, 7, "DescribeGroupsResponse.DescribedGroup.members", |dec| {
-                DescribedGroupMember::read(dec, version)
-            })?,
+            group_state: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroup.group_state")?,
+            protocol_type: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroup.protocol_type")?,
+            protocol_data: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroup.protocol_data")?,
+            members: dec.array(
+                flexible,
+                7,
+                "DescribeGroupsResponse.DescribedGroup.members",
+                |dec| DescribedGroupMember::read(dec, version),
+            )?,
             authorized_operations: if version >= 3 {
                 dec.i32("DescribeGroupsResponse.DescribedGroup.authorized_operations")?
             } else {
@@ -176,7 +202,11 @@ pub struct DescribedGroupMember {
 impl DescribedGroupMember {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 5;
-        enc.string(&self.member_id, flexible, "DescribeGroupsResponse.DescribedGroupMember.member_id")?;
+        enc.string(
+            &self.member_id,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroupMember.member_id",
+        )?;
         if version >= 4 {
             enc.nullable_string(
                 self.group_instance_id.as_deref(),
@@ -184,8 +214,16 @@ impl DescribedGroupMember {
                 "DescribeGroupsResponse.DescribedGroupMember.group_instance_id",
             )?;
         }
-        enc.string(&self.client_id, flexible, "DescribeGroupsResponse.DescribedGroupMember.client_id")?;
-        enc.string(&self.client_host, flexible, "DescribeGroupsResponse.DescribedGroupMember.client_host")?;
+        enc.string(
+            &self.client_id,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroupMember.client_id",
+        )?;
+        enc.string(
+            &self.client_host,
+            flexible,
+            "DescribeGroupsResponse.DescribedGroupMember.client_host",
+        )?;
         enc.bytes(
             &self.member_metadata,
             flexible,
@@ -205,7 +243,8 @@ impl DescribedGroupMember {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 5;
         let out = Self {
-            member_id: dec.string(flexible, "DescribeGroupsResponse.DescribedGroupMember.member_id")?,
+            member_id: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroupMember.member_id")?,
             group_instance_id: if version >= 4 {
                 dec.nullable_string(
                     flexible,
@@ -214,8 +253,10 @@ impl DescribedGroupMember {
             } else {
                 None
             },
-            client_id: dec.string(flexible, "DescribeGroupsResponse.DescribedGroupMember.client_id")?,
-            client_host: dec.string(flexible, "DescribeGroupsResponse.DescribedGroupMember.client_host")?,
+            client_id: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroupMember.client_id")?,
+            client_host: dec
+                .string(flexible, "DescribeGroupsResponse.DescribedGroupMember.client_host")?,
             member_metadata: dec
                 .bytes(flexible, "DescribeGroupsResponse.DescribedGroupMember.member_metadata")?,
             member_assignment: dec

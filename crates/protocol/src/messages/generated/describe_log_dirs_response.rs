@@ -88,7 +88,11 @@ impl DescribeLogDirsResult {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 2;
         enc.i16(self.error_code.0);
-        enc.string(&self.log_dir, flexible, "DescribeLogDirsResponse.DescribeLogDirsResult.log_dir")?;
+        enc.string(
+            &self.log_dir,
+            flexible,
+            "DescribeLogDirsResponse.DescribeLogDirsResult.log_dir",
+        )?;
         enc.array(
             &self.topics,
             flexible,
@@ -113,8 +117,11 @@ impl DescribeLogDirsResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            error_code: dec.i16("DescribeLogDirsResponse.DescribeLogDirsResult.error_code").map(ErrorCode)?,
-            log_dir: dec.string(flexible, "DescribeLogDirsResponse.DescribeLogDirsResult.log_dir")?,
+            error_code: dec
+                .i16("DescribeLogDirsResponse.DescribeLogDirsResult.error_code")
+                .map(ErrorCode)?,
+            log_dir: dec
+                .string(flexible, "DescribeLogDirsResponse.DescribeLogDirsResult.log_dir")?,
             topics: dec.array(
                 flexible,
                 3,
@@ -216,10 +223,13 @@ impl DescribeLogDirsPartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            partition_index: dec.i32("DescribeLogDirsResponse.DescribeLogDirsPartition.partition_index")?,
-            partition_size: dec.i64("DescribeLogDirsResponse.DescribeLogDirsPartition.partition_size")?,
+            partition_index: dec
+                .i32("DescribeLogDirsResponse.DescribeLogDirsPartition.partition_index")?,
+            partition_size: dec
+                .i64("DescribeLogDirsResponse.DescribeLogDirsPartition.partition_size")?,
             offset_lag: dec.i64("DescribeLogDirsResponse.DescribeLogDirsPartition.offset_lag")?,
-            is_future_key: dec.bool("DescribeLogDirsResponse.DescribeLogDirsPartition.is_future_key")?,
+            is_future_key: dec
+                .bool("DescribeLogDirsResponse.DescribeLogDirsPartition.is_future_key")?,
         };
         if flexible {
             dec.skip_tagged_fields("DescribeLogDirsResponse.DescribeLogDirsPartition")?;

@@ -25,8 +25,9 @@ impl Message for DescribeProducersRequest {
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
-            topics: dec
-                .array(true, 3, "DescribeProducersRequest.topics", |dec| TopicRequest::read(dec, version))?,
+            topics: dec.array(true, 3, "DescribeProducersRequest.topics", |dec| {
+                TopicRequest::read(dec, version)
+            })?,
         };
         dec.skip_tagged_fields("DescribeProducersRequest")?;
 

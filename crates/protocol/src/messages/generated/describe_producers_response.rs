@@ -64,9 +64,12 @@ impl TopicResponse {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             name: dec.string(true, "DescribeProducersResponse.TopicResponse.name")?,
-            partitions: dec.array(true, 9, "DescribeProducersResponse.TopicResponse.partitions", |dec| {
-                PartitionResponse::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                9,
+                "DescribeProducersResponse.TopicResponse.partitions",
+                |dec| PartitionResponse::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeProducersResponse.TopicResponse")?;
 
@@ -108,10 +111,15 @@ impl PartitionResponse {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition_index: dec.i32("DescribeProducersResponse.PartitionResponse.partition_index")?,
-            error_code: dec.i16("DescribeProducersResponse.PartitionResponse.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "DescribeProducersResponse.PartitionResponse.error_message")?,
+            partition_index: dec
+                .i32("DescribeProducersResponse.PartitionResponse.partition_index")?,
+            error_code: dec
+                .i16("DescribeProducersResponse.PartitionResponse.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "DescribeProducersResponse.PartitionResponse.error_message",
+            )?,
             active_producers: dec.array(
                 true,
                 37,
@@ -173,7 +181,8 @@ impl ProducerState {
             producer_epoch: dec.i32("DescribeProducersResponse.ProducerState.producer_epoch")?,
             last_sequence: dec.i32("DescribeProducersResponse.ProducerState.last_sequence")?,
             last_timestamp: dec.i64("DescribeProducersResponse.ProducerState.last_timestamp")?,
-            coordinator_epoch: dec.i32("DescribeProducersResponse.ProducerState.coordinator_epoch")?,
+            coordinator_epoch: dec
+                .i32("DescribeProducersResponse.ProducerState.coordinator_epoch")?,
             current_txn_start_offset: dec
                 .i64("DescribeProducersResponse.ProducerState.current_txn_start_offset")?,
         };

@@ -25,8 +25,9 @@ impl Message for DescribeQuorumRequest {
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
-            topics: dec
-                .array(true, 3, "DescribeQuorumRequest.topics", |dec| TopicData::read(dec, version))?,
+            topics: dec.array(true, 3, "DescribeQuorumRequest.topics", |dec| {
+                TopicData::read(dec, version)
+            })?,
         };
         dec.skip_tagged_fields("DescribeQuorumRequest")?;
 
@@ -51,9 +52,12 @@ pub struct TopicData {
 impl TopicData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.string(&self.topic_name, true, "DescribeQuorumRequest.TopicData.topic_name")?;
-        enc.array(&self.partitions, true, "DescribeQuorumRequest.TopicData.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "DescribeQuorumRequest.TopicData.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -61,9 +65,12 @@ impl TopicData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_name: dec.string(true, "DescribeQuorumRequest.TopicData.topic_name")?,
-            partitions: dec.array(true, 5, "DescribeQuorumRequest.TopicData.partitions", |dec| {
-                PartitionData::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                5,
+                "DescribeQuorumRequest.TopicData.partitions",
+                |dec| PartitionData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeQuorumRequest.TopicData")?;
 
@@ -86,7 +93,9 @@ impl PartitionData {
     }
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
-        let out = Self { partition_index: dec.i32("DescribeQuorumRequest.PartitionData.partition_index")? };
+        let out = Self {
+            partition_index: dec.i32("DescribeQuorumRequest.PartitionData.partition_index")?,
+        };
         dec.skip_tagged_fields("DescribeQuorumRequest.PartitionData")?;
 
         Ok(out)

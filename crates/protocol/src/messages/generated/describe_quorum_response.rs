@@ -34,7 +34,11 @@ impl Message for DescribeQuorumResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i16(self.error_code.0);
         if version == 2 {
-            enc.nullable_string(self.error_message.as_deref(), true, "DescribeQuorumResponse.error_message")?;
+            enc.nullable_string(
+                self.error_message.as_deref(),
+                true,
+                "DescribeQuorumResponse.error_message",
+            )?;
         }
         enc.array(&self.topics, true, "DescribeQuorumResponse.topics", |enc, value| {
             value.write(enc, version)
@@ -63,8 +67,9 @@ impl Message for DescribeQuorumResponse {
             } else {
                 Some(String::new())
             },
-            topics: dec
-                .array(true, 3, "DescribeQuorumResponse.topics", |dec| TopicData::read(dec, version))?,
+            topics: dec.array(true, 3, "DescribeQuorumResponse.topics", |dec| {
+                TopicData::read(dec, version)
+            })?,
             nodes: if version == 2 {
                 dec.array(true, 6, "DescribeQuorumResponse.nodes", |dec| Node::read(dec, version))?
             } else {
@@ -89,9 +94,12 @@ pub struct TopicData {
 impl TopicData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.string(&self.topic_name, true, "DescribeQuorumResponse.TopicData.topic_name")?;
-        enc.array(&self.partitions, true, "DescribeQuorumResponse.TopicData.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "DescribeQuorumResponse.TopicData.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -99,9 +107,12 @@ impl TopicData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_name: dec.string(true, "DescribeQuorumResponse.TopicData.topic_name")?,
-            partitions: dec.array(true, 25, "DescribeQuorumResponse.TopicData.partitions", |dec| {
-                PartitionData::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                25,
+                "DescribeQuorumResponse.TopicData.partitions",
+                |dec| PartitionData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeQuorumResponse.TopicData")?;
 
@@ -165,9 +176,12 @@ impl PartitionData {
             "DescribeQuorumResponse.PartitionData.current_voters",
             |enc, value| value.write(enc, version),
         )?;
-        enc.array(&self.observers, true, "DescribeQuorumResponse.PartitionData.observers", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.observers,
+            true,
+            "DescribeQuorumResponse.PartitionData.observers",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -175,7 +189,9 @@ impl PartitionData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition_index: dec.i32("DescribeQuorumResponse.PartitionData.partition_index")?,
-            error_code: dec.i16("DescribeQuorumResponse.PartitionData.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("DescribeQuorumResponse.PartitionData.error_code")
+                .map(ErrorCode)?,
             error_message: if version == 2 {
                 dec.nullable_string(true, "DescribeQuorumResponse.PartitionData.error_message")?
             } else {
@@ -190,9 +206,12 @@ impl PartitionData {
                 "DescribeQuorumResponse.PartitionData.current_voters",
                 |dec| ReplicaState::read(dec, version),
             )?,
-            observers: dec.array(true, 13, "DescribeQuorumResponse.PartitionData.observers", |dec| {
-                ReplicaState::read(dec, version)
-            })?,
+            observers: dec.array(
+                true,
+                13,
+                "DescribeQuorumResponse.PartitionData.observers",
+                |dec| ReplicaState::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeQuorumResponse.PartitionData")?;
 

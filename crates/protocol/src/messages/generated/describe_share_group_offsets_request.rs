@@ -85,7 +85,9 @@ impl DescribeShareGroupOffsetsRequestGroup {
                 |dec| DescribeShareGroupOffsetsRequestTopic::read(dec, version),
             )?,
         };
-        dec.skip_tagged_fields("DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup")?;
+        dec.skip_tagged_fields(
+            "DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestGroup",
+        )?;
 
         Ok(out)
     }
@@ -137,7 +139,9 @@ impl DescribeShareGroupOffsetsRequestTopic {
                 },
             )?,
         };
-        dec.skip_tagged_fields("DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestTopic")?;
+        dec.skip_tagged_fields(
+            "DescribeShareGroupOffsetsRequest.DescribeShareGroupOffsetsRequestTopic",
+        )?;
 
         Ok(out)
     }

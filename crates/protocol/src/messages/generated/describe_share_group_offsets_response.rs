@@ -95,7 +95,9 @@ impl DescribeShareGroupOffsetsResponseGroup {
                 "DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup.error_message",
             )?,
         };
-        dec.skip_tagged_fields("DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup")?;
+        dec.skip_tagged_fields(
+            "DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseGroup",
+        )?;
 
         Ok(out)
     }
@@ -145,7 +147,9 @@ impl DescribeShareGroupOffsetsResponseTopic {
                 |dec| DescribeShareGroupOffsetsResponsePartition::read(dec, version),
             )?,
         };
-        dec.skip_tagged_fields("DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseTopic")?;
+        dec.skip_tagged_fields(
+            "DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponseTopic",
+        )?;
 
         Ok(out)
     }

@@ -46,7 +46,8 @@ impl Message for DescribeTopicPartitionsRequest {
             topics: dec.array(true, 2, "DescribeTopicPartitionsRequest.topics", |dec| {
                 TopicRequest::read(dec, version)
             })?,
-            response_partition_limit: dec.i32("DescribeTopicPartitionsRequest.response_partition_limit")?,
+            response_partition_limit: dec
+                .i32("DescribeTopicPartitionsRequest.response_partition_limit")?,
             cursor: if dec.i8("DescribeTopicPartitionsRequest.cursor")? < 0 {
                 None
             } else {
@@ -79,7 +80,8 @@ impl TopicRequest {
     }
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
-        let out = Self { name: dec.string(true, "DescribeTopicPartitionsRequest.TopicRequest.name")? };
+        let out =
+            Self { name: dec.string(true, "DescribeTopicPartitionsRequest.TopicRequest.name")? };
         dec.skip_tagged_fields("DescribeTopicPartitionsRequest.TopicRequest")?;
 
         Ok(out)

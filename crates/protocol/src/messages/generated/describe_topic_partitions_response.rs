@@ -112,7 +112,9 @@ is_internal: dec.bool("DescribeTopicPartitionsResponse.DescribeTopicPartitionsRe
 partitions: dec.array(true, 20, "DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic.partitions", |dec| DescribeTopicPartitionsResponsePartition::read(dec, version))?,
 topic_authorized_operations: dec.i32("DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic.topic_authorized_operations")?,
  };
-        dec.skip_tagged_fields("DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic")?;
+        dec.skip_tagged_fields(
+            "DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseTopic",
+        )?;
 
         Ok(out)
     }
@@ -215,7 +217,9 @@ eligible_leader_replicas: dec.nullable_array(true, 4, "DescribeTopicPartitionsRe
 last_known_elr: dec.nullable_array(true, 4, "DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition.last_known_elr", |dec| dec.i32("DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition.last_known_elr"))?,
 offline_replicas: dec.array(true, 4, "DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition.offline_replicas", |dec| dec.i32("DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition.offline_replicas"))?,
  };
-        dec.skip_tagged_fields("DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition")?;
+        dec.skip_tagged_fields(
+            "DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponsePartition",
+        )?;
 
         Ok(out)
     }

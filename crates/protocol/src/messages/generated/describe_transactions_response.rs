@@ -95,7 +95,9 @@ impl TransactionState {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            error_code: dec.i16("DescribeTransactionsResponse.TransactionState.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("DescribeTransactionsResponse.TransactionState.error_code")
+                .map(ErrorCode)?,
             transactional_id: dec
                 .string(true, "DescribeTransactionsResponse.TransactionState.transactional_id")?,
             transaction_state: dec
@@ -105,10 +107,14 @@ impl TransactionState {
             transaction_start_time_ms: dec
                 .i64("DescribeTransactionsResponse.TransactionState.transaction_start_time_ms")?,
             producer_id: dec.i64("DescribeTransactionsResponse.TransactionState.producer_id")?,
-            producer_epoch: dec.i16("DescribeTransactionsResponse.TransactionState.producer_epoch")?,
-            topics: dec.array(true, 3, "DescribeTransactionsResponse.TransactionState.topics", |dec| {
-                TopicData::read(dec, version)
-            })?,
+            producer_epoch: dec
+                .i16("DescribeTransactionsResponse.TransactionState.producer_epoch")?,
+            topics: dec.array(
+                true,
+                3,
+                "DescribeTransactionsResponse.TransactionState.topics",
+                |dec| TopicData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeTransactionsResponse.TransactionState")?;
 
@@ -144,9 +150,12 @@ impl TopicData {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic: dec.string(true, "DescribeTransactionsResponse.TopicData.topic")?,
-            partitions: dec.array(true, 4, "DescribeTransactionsResponse.TopicData.partitions", |dec| {
-                dec.i32("DescribeTransactionsResponse.TopicData.partitions")
-            })?,
+            partitions: dec.array(
+                true,
+                4,
+                "DescribeTransactionsResponse.TopicData.partitions",
+                |dec| dec.i32("DescribeTransactionsResponse.TopicData.partitions"),
+            )?,
         };
         dec.skip_tagged_fields("DescribeTransactionsResponse.TopicData")?;
 

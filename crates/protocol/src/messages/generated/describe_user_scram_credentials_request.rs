@@ -34,9 +34,12 @@ impl Message for DescribeUserScramCredentialsRequest {
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
-            users: dec.nullable_array(true, 2, "DescribeUserScramCredentialsRequest.users", |dec| {
-                UserName::read(dec, version)
-            })?,
+            users: dec.nullable_array(
+                true,
+                2,
+                "DescribeUserScramCredentialsRequest.users",
+                |dec| UserName::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("DescribeUserScramCredentialsRequest")?;
 
@@ -64,7 +67,8 @@ impl UserName {
     }
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
-        let out = Self { name: dec.string(true, "DescribeUserScramCredentialsRequest.UserName.name")? };
+        let out =
+            Self { name: dec.string(true, "DescribeUserScramCredentialsRequest.UserName.name")? };
         dec.skip_tagged_fields("DescribeUserScramCredentialsRequest.UserName")?;
 
         Ok(out)

@@ -39,9 +39,12 @@ impl Message for DescribeUserScramCredentialsResponse {
             true,
             "DescribeUserScramCredentialsResponse.error_message",
         )?;
-        enc.array(&self.results, true, "DescribeUserScramCredentialsResponse.results", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.results,
+            true,
+            "DescribeUserScramCredentialsResponse.results",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -50,8 +53,11 @@ impl Message for DescribeUserScramCredentialsResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
             throttle_time_ms: dec.i32("DescribeUserScramCredentialsResponse.throttle_time_ms")?,
-            error_code: dec.i16("DescribeUserScramCredentialsResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "DescribeUserScramCredentialsResponse.error_message")?,
+            error_code: dec
+                .i16("DescribeUserScramCredentialsResponse.error_code")
+                .map(ErrorCode)?,
+            error_message: dec
+                .nullable_string(true, "DescribeUserScramCredentialsResponse.error_message")?,
             results: dec.array(true, 6, "DescribeUserScramCredentialsResponse.results", |dec| {
                 DescribeUserScramCredentialsResult::read(dec, version)
             })?,
@@ -129,7 +135,9 @@ impl DescribeUserScramCredentialsResult {
                 |dec| CredentialInfo::read(dec, version),
             )?,
         };
-        dec.skip_tagged_fields("DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult")?;
+        dec.skip_tagged_fields(
+            "DescribeUserScramCredentialsResponse.DescribeUserScramCredentialsResult",
+        )?;
 
         Ok(out)
     }
@@ -155,7 +163,8 @@ impl CredentialInfo {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             mechanism: dec.i8("DescribeUserScramCredentialsResponse.CredentialInfo.mechanism")?,
-            iterations: dec.i32("DescribeUserScramCredentialsResponse.CredentialInfo.iterations")?,
+            iterations: dec
+                .i32("DescribeUserScramCredentialsResponse.CredentialInfo.iterations")?,
         };
         dec.skip_tagged_fields("DescribeUserScramCredentialsResponse.CredentialInfo")?;
 

@@ -52,7 +52,11 @@ impl Message for ElectLeadersRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version == 2;
         let out = Self {
-            election_type: if version >= 1 { dec.i8("ElectLeadersRequest.election_type")? } else { 0 },
+            election_type: if version >= 1 {
+                dec.i8("ElectLeadersRequest.election_type")?
+            } else {
+                0
+            },
             topic_partitions: dec.nullable_array(
                 flexible,
                 3,
@@ -105,9 +109,12 @@ impl TopicPartitions {
         let flexible = version == 2;
         let out = Self {
             topic: dec.string(flexible, "ElectLeadersRequest.TopicPartitions.topic")?,
-            partitions: dec.array(flexible, 4, "ElectLeadersRequest.TopicPartitions.partitions", |dec| {
-                dec.i32("ElectLeadersRequest.TopicPartitions.partitions")
-            })?,
+            partitions: dec.array(
+                flexible,
+                4,
+                "ElectLeadersRequest.TopicPartitions.partitions",
+                |dec| dec.i32("ElectLeadersRequest.TopicPartitions.partitions"),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("ElectLeadersRequest.TopicPartitions")?;

@@ -146,7 +146,9 @@ impl PartitionResult {
         let flexible = version == 2;
         let out = Self {
             partition_id: dec.i32("ElectLeadersResponse.PartitionResult.partition_id")?,
-            error_code: dec.i16("ElectLeadersResponse.PartitionResult.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("ElectLeadersResponse.PartitionResult.error_code")
+                .map(ErrorCode)?,
             error_message: dec
                 .nullable_string(flexible, "ElectLeadersResponse.PartitionResult.error_message")?,
         };

@@ -17,7 +17,12 @@ pub struct EndTxnResponse {
 
 impl Default for EndTxnResponse {
     fn default() -> Self {
-        Self { throttle_time_ms: 0, error_code: ErrorCode::NONE, producer_id: -1, producer_epoch: -1 }
+        Self {
+            throttle_time_ms: 0,
+            error_code: ErrorCode::NONE,
+            producer_id: -1,
+            producer_epoch: -1,
+        }
     }
 }
 
@@ -49,7 +54,11 @@ impl Message for EndTxnResponse {
             throttle_time_ms: dec.i32("EndTxnResponse.throttle_time_ms")?,
             error_code: dec.i16("EndTxnResponse.error_code").map(ErrorCode)?,
             producer_id: if version == 5 { dec.i64("EndTxnResponse.producer_id")? } else { -1 },
-            producer_epoch: if version == 5 { dec.i16("EndTxnResponse.producer_epoch")? } else { -1 },
+            producer_epoch: if version == 5 {
+                dec.i16("EndTxnResponse.producer_epoch")?
+            } else {
+                -1
+            },
         };
         if flexible {
             dec.skip_tagged_fields("EndTxnResponse")?;

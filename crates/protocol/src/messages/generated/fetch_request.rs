@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `FetchRequest` (API key 1), versions 4-18.
 #[derive(Debug, Clone, PartialEq)]
@@ -83,7 +85,9 @@ impl Message for FetchRequest {
         if version >= 7 {
             enc.i32(self.session_epoch);
         }
-        enc.array(&self.topics, flexible, "FetchRequest.topics", |enc, value| value.write(enc, version))?;
+        enc.array(&self.topics, flexible, "FetchRequest.topics", |enc, value| {
+            value.write(enc, version)
+        })?;
         if version >= 7 {
             enc.array(
                 &self.forgotten_topics_data,
@@ -108,7 +112,11 @@ impl Message for FetchRequest {
             );
             if self.cluster_id.is_some() {
                 enc.tagged_field(0, "FetchRequest.cluster_id", |enc| {
-                    enc.nullable_string(self.cluster_id.as_deref(), true, "FetchRequest.cluster_id")?;
+                    enc.nullable_string(
+                        self.cluster_id.as_deref(),
+                        true,
+                        "FetchRequest.cluster_id",
+                    )?;
                     Ok(())
                 })?;
             }
@@ -135,7 +143,8 @@ impl Message for FetchRequest {
             isolation_level: dec.i8("FetchRequest.isolation_level")?,
             session_id: if version >= 7 { dec.i32("FetchRequest.session_id")? } else { 0 },
             session_epoch: if version >= 7 { dec.i32("FetchRequest.session_epoch")? } else { -1 },
-            topics: dec.array(flexible, 3, "FetchRequest.topics", |dec| FetchTopic::read(dec, version))?,
+            topics: dec
+                .array(flexible, 3, "FetchRequest.topics", |dec| FetchTopic::read(dec, version))?,
             forgotten_topics_data: if version >= 7 {
                 dec.array(flexible, 3, "FetchRequest.forgotten_topics_data", |dec| {
                     ForgottenTopic::read(dec, version)
@@ -226,9 +235,12 @@ impl FetchTopic {
         if version >= 13 {
             enc.uuid(self.topic_id);
         }
-        enc.array(&self.partitions, flexible, "FetchRequest.FetchTopic.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            flexible,
+            "FetchRequest.FetchTopic.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -243,7 +255,11 @@ impl FetchTopic {
             } else {
                 String::new()
             },
-            topic_id: if version >= 13 { dec.uuid("FetchRequest.FetchTopic.topic_id")? } else { Uuid::ZERO },
+            topic_id: if version >= 13 {
+                dec.uuid("FetchRequest.FetchTopic.topic_id")?
+            } else {
+                Uuid::ZERO
+            },
             partitions: dec.array(flexible, 16, "FetchRequest.FetchTopic.partitions", |dec| {
                 FetchPartition::read(dec, version)
             })?,
@@ -365,7 +381,8 @@ impl FetchPartition {
                             dec.uuid("FetchRequest.FetchPartition.replica_directory_id")?;
                     }
                     1 if version == 18 => {
-                        out.high_watermark = dec.i64("FetchRequest.FetchPartition.high_watermark")?;
+                        out.high_watermark =
+                            dec.i64("FetchRequest.FetchPartition.high_watermark")?;
                     }
                     _ => return Ok(false),
                 }
@@ -396,10 +413,15 @@ impl ForgottenTopic {
         if version >= 13 {
             enc.uuid(self.topic_id);
         }
-        enc.array(&self.partitions, flexible, "FetchRequest.ForgottenTopic.partitions", |enc, value| {
-            enc.i32(*value);
-            Ok(())
-        })?;
+        enc.array(
+            &self.partitions,
+            flexible,
+            "FetchRequest.ForgottenTopic.partitions",
+            |enc, value| {
+                enc.i32(*value);
+                Ok(())
+            },
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -419,9 +441,12 @@ impl ForgottenTopic {
             } else {
                 Uuid::ZERO
             },
-            partitions: dec.array(flexible, 4, "FetchRequest.ForgottenTopic.partitions", |dec| {
-                dec.i32("FetchRequest.ForgottenTopic.partitions")
-            })?,
+            partitions: dec.array(
+                flexible,
+                4,
+                "FetchRequest.ForgottenTopic.partitions",
+                |dec| dec.i32("FetchRequest.ForgottenTopic.partitions"),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("FetchRequest.ForgottenTopic")?;

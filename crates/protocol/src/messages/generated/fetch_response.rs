@@ -53,9 +53,12 @@ impl Message for FetchResponse {
             enc.unsigned_varint(u32::from(version >= 16 && !self.node_endpoints.is_empty()));
             if version >= 16 && !self.node_endpoints.is_empty() {
                 enc.tagged_field(0, "FetchResponse.node_endpoints", |enc| {
-                    enc.array(&self.node_endpoints, true, "FetchResponse.node_endpoints", |enc, value| {
-                        value.write(enc, version)
-                    })?;
+                    enc.array(
+                        &self.node_endpoints,
+                        true,
+                        "FetchResponse.node_endpoints",
+                        |enc, value| value.write(enc, version),
+                    )?;
                     Ok(())
                 })?;
             }
@@ -83,9 +86,10 @@ impl Message for FetchResponse {
             dec.tagged_fields("FetchResponse", |tag, dec| {
                 match tag {
                     0 if version >= 16 => {
-                        out.node_endpoints = dec.array(true, 11, "FetchResponse.node_endpoints", |dec| {
-                            NodeEndpoint::read(dec, version)
-                        })?;
+                        out.node_endpoints =
+                            dec.array(true, 11, "FetchResponse.node_endpoints", |dec| {
+                                NodeEndpoint::read(dec, version)
+                            })?;
                     }
                     _ => return Ok(false),
                 }

@@ -89,9 +89,12 @@ impl Message for FindCoordinatorResponse {
             });
         }
         if version >= 4 {
-            enc.array(&self.coordinators, flexible, "FindCoordinatorResponse.coordinators", |enc, value| {
-                value.write(enc, version)
-            })?;
+            enc.array(
+                &self.coordinators,
+                flexible,
+                "FindCoordinatorResponse.coordinators",
+                |enc, value| value.write(enc, version),
+            )?;
         } else if !self.coordinators.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "FindCoordinatorResponse",
@@ -199,7 +202,8 @@ impl Coordinator {
             host: dec.string(true, "FindCoordinatorResponse.Coordinator.host")?,
             port: dec.i32("FindCoordinatorResponse.Coordinator.port")?,
             error_code: dec.i16("FindCoordinatorResponse.Coordinator.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "FindCoordinatorResponse.Coordinator.error_message")?,
+            error_message: dec
+                .nullable_string(true, "FindCoordinatorResponse.Coordinator.error_message")?,
         };
         dec.skip_tagged_fields("FindCoordinatorResponse.Coordinator")?;
 

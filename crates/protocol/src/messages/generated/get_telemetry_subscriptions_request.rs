@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `GetTelemetrySubscriptionsRequest` (API key 71), versions 0.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -22,8 +24,9 @@ impl Message for GetTelemetrySubscriptionsRequest {
 
     fn decode(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
-        let out =
-            Self { client_instance_id: dec.uuid("GetTelemetrySubscriptionsRequest.client_instance_id")? };
+        let out = Self {
+            client_instance_id: dec.uuid("GetTelemetrySubscriptionsRequest.client_instance_id")?,
+        };
         dec.skip_tagged_fields("GetTelemetrySubscriptionsRequest")?;
 
         Ok(out)

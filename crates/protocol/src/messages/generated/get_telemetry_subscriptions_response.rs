@@ -51,7 +51,9 @@ impl Message for GetTelemetrySubscriptionsResponse {
             &self.requested_metrics,
             true,
             "GetTelemetrySubscriptionsResponse.requested_metrics",
-            |enc, value| enc.string(value, true, "GetTelemetrySubscriptionsResponse.requested_metrics"),
+            |enc, value| {
+                enc.string(value, true, "GetTelemetrySubscriptionsResponse.requested_metrics")
+            },
         )?;
         enc.unsigned_varint(0);
         Ok(())
@@ -71,7 +73,8 @@ impl Message for GetTelemetrySubscriptionsResponse {
                 |dec| dec.i8("GetTelemetrySubscriptionsResponse.accepted_compression_types"),
             )?,
             push_interval_ms: dec.i32("GetTelemetrySubscriptionsResponse.push_interval_ms")?,
-            telemetry_max_bytes: dec.i32("GetTelemetrySubscriptionsResponse.telemetry_max_bytes")?,
+            telemetry_max_bytes: dec
+                .i32("GetTelemetrySubscriptionsResponse.telemetry_max_bytes")?,
             delta_temporality: dec.bool("GetTelemetrySubscriptionsResponse.delta_temporality")?,
             requested_metrics: dec.array(
                 true,

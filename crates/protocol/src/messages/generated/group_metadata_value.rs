@@ -147,7 +147,10 @@ impl MemberMetadata {
         let out = Self {
             member_id: dec.string(flexible, "GroupMetadataValue.MemberMetadata.member_id")?,
             group_instance_id: if version >= 3 {
-                dec.nullable_string(flexible, "GroupMetadataValue.MemberMetadata.group_instance_id")?
+                dec.nullable_string(
+                    flexible,
+                    "GroupMetadataValue.MemberMetadata.group_instance_id",
+                )?
             } else {
                 None
             },

@@ -32,7 +32,11 @@ impl Message for HeartbeatResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version == 4;
         let out = Self {
-            throttle_time_ms: if version >= 1 { dec.i32("HeartbeatResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 1 {
+                dec.i32("HeartbeatResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             error_code: dec.i16("HeartbeatResponse.error_code").map(ErrorCode)?,
         };
         if flexible {

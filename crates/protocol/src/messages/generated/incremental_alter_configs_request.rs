@@ -18,9 +18,12 @@ impl Message for IncrementalAlterConfigsRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version == 1;
-        enc.array(&self.resources, flexible, "IncrementalAlterConfigsRequest.resources", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.resources,
+            flexible,
+            "IncrementalAlterConfigsRequest.resources",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.bool(self.validate_only);
         if flexible {
             enc.unsigned_varint(0);
@@ -32,9 +35,12 @@ impl Message for IncrementalAlterConfigsRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version == 1;
         let out = Self {
-            resources: dec.array(flexible, 4, "IncrementalAlterConfigsRequest.resources", |dec| {
-                AlterConfigsResource::read(dec, version)
-            })?,
+            resources: dec.array(
+                flexible,
+                4,
+                "IncrementalAlterConfigsRequest.resources",
+                |dec| AlterConfigsResource::read(dec, version),
+            )?,
             validate_only: dec.bool("IncrementalAlterConfigsRequest.validate_only")?,
         };
         if flexible {
@@ -84,9 +90,12 @@ impl AlterConfigsResource {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 1;
         let out = Self {
-            resource_type: dec.i8("IncrementalAlterConfigsRequest.AlterConfigsResource.resource_type")?,
-            resource_name: dec
-                .string(flexible, "IncrementalAlterConfigsRequest.AlterConfigsResource.resource_name")?,
+            resource_type: dec
+                .i8("IncrementalAlterConfigsRequest.AlterConfigsResource.resource_type")?,
+            resource_name: dec.string(
+                flexible,
+                "IncrementalAlterConfigsRequest.AlterConfigsResource.resource_name",
+            )?,
             configs: dec.array(
                 flexible,
                 4,
@@ -138,8 +147,12 @@ impl AlterableConfig {
         let flexible = version == 1;
         let out = Self {
             name: dec.string(flexible, "IncrementalAlterConfigsRequest.AlterableConfig.name")?,
-            config_operation: dec.i8("IncrementalAlterConfigsRequest.AlterableConfig.config_operation")?,
-            value: dec.nullable_string(flexible, "IncrementalAlterConfigsRequest.AlterableConfig.value")?,
+            config_operation: dec
+                .i8("IncrementalAlterConfigsRequest.AlterableConfig.config_operation")?,
+            value: dec.nullable_string(
+                flexible,
+                "IncrementalAlterConfigsRequest.AlterableConfig.value",
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("IncrementalAlterConfigsRequest.AlterableConfig")?;

@@ -19,9 +19,12 @@ impl Message for IncrementalAlterConfigsResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version == 1;
         enc.i32(self.throttle_time_ms);
-        enc.array(&self.responses, flexible, "IncrementalAlterConfigsResponse.responses", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.responses,
+            flexible,
+            "IncrementalAlterConfigsResponse.responses",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -33,9 +36,12 @@ impl Message for IncrementalAlterConfigsResponse {
         let flexible = version == 1;
         let out = Self {
             throttle_time_ms: dec.i32("IncrementalAlterConfigsResponse.throttle_time_ms")?,
-            responses: dec.array(flexible, 6, "IncrementalAlterConfigsResponse.responses", |dec| {
-                AlterConfigsResourceResponse::read(dec, version)
-            })?,
+            responses: dec.array(
+                flexible,
+                6,
+                "IncrementalAlterConfigsResponse.responses",
+                |dec| AlterConfigsResourceResponse::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("IncrementalAlterConfigsResponse")?;

@@ -91,11 +91,24 @@ impl Message for InitProducerIdRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 2;
         let out = Self {
-            transactional_id: dec.nullable_string(flexible, "InitProducerIdRequest.transactional_id")?,
+            transactional_id: dec
+                .nullable_string(flexible, "InitProducerIdRequest.transactional_id")?,
             transaction_timeout_ms: dec.i32("InitProducerIdRequest.transaction_timeout_ms")?,
-            producer_id: if version >= 3 { dec.i64("InitProducerIdRequest.producer_id")? } else { -1 },
-            producer_epoch: if version >= 3 { dec.i16("InitProducerIdRequest.producer_epoch")? } else { -1 },
-            enable2_pc: if version == 6 { dec.bool("InitProducerIdRequest.enable2_pc")? } else { false },
+            producer_id: if version >= 3 {
+                dec.i64("InitProducerIdRequest.producer_id")?
+            } else {
+                -1
+            },
+            producer_epoch: if version >= 3 {
+                dec.i16("InitProducerIdRequest.producer_epoch")?
+            } else {
+                -1
+            },
+            enable2_pc: if version == 6 {
+                dec.bool("InitProducerIdRequest.enable2_pc")?
+            } else {
+                false
+            },
             keep_prepared_txn: if version == 6 {
                 dec.bool("InitProducerIdRequest.keep_prepared_txn")?
             } else {

@@ -15,9 +15,12 @@ impl Message for InitializeShareGroupStateResponse {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.results, true, "InitializeShareGroupStateResponse.results", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.results,
+            true,
+            "InitializeShareGroupStateResponse.results",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -59,7 +62,8 @@ impl InitializeStateResult {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("InitializeShareGroupStateResponse.InitializeStateResult.topic_id")?,
+            topic_id: dec
+                .uuid("InitializeShareGroupStateResponse.InitializeStateResult.topic_id")?,
             partitions: dec.array(
                 true,
                 8,
@@ -103,8 +107,10 @@ impl PartitionResult {
             error_code: dec
                 .i16("InitializeShareGroupStateResponse.PartitionResult.error_code")
                 .map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "InitializeShareGroupStateResponse.PartitionResult.error_message")?,
+            error_message: dec.nullable_string(
+                true,
+                "InitializeShareGroupStateResponse.PartitionResult.error_message",
+            )?,
         };
         dec.skip_tagged_fields("InitializeShareGroupStateResponse.PartitionResult")?;
 

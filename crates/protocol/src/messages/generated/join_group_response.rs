@@ -56,10 +56,18 @@ impl Message for JoinGroupResponse {
         enc.i16(self.error_code.0);
         enc.i32(self.generation_id);
         if version >= 7 {
-            enc.nullable_string(self.protocol_type.as_deref(), flexible, "JoinGroupResponse.protocol_type")?;
+            enc.nullable_string(
+                self.protocol_type.as_deref(),
+                flexible,
+                "JoinGroupResponse.protocol_type",
+            )?;
         }
         if version >= 7 {
-            enc.nullable_string(self.protocol_name.as_deref(), flexible, "JoinGroupResponse.protocol_name")?;
+            enc.nullable_string(
+                self.protocol_name.as_deref(),
+                flexible,
+                "JoinGroupResponse.protocol_name",
+            )?;
         } else {
             let value = crate::messages::required(
                 self.protocol_name.as_ref(),
@@ -93,7 +101,11 @@ impl Message for JoinGroupResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 6;
         let out = Self {
-            throttle_time_ms: if version >= 2 { dec.i32("JoinGroupResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 2 {
+                dec.i32("JoinGroupResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             error_code: dec.i16("JoinGroupResponse.error_code").map(ErrorCode)?,
             generation_id: dec.i32("JoinGroupResponse.generation_id")?,
             protocol_type: if version >= 7 {
@@ -138,7 +150,11 @@ pub struct JoinGroupResponseMember {
 impl JoinGroupResponseMember {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 6;
-        enc.string(&self.member_id, flexible, "JoinGroupResponse.JoinGroupResponseMember.member_id")?;
+        enc.string(
+            &self.member_id,
+            flexible,
+            "JoinGroupResponse.JoinGroupResponseMember.member_id",
+        )?;
         if version >= 5 {
             enc.nullable_string(
                 self.group_instance_id.as_deref(),
@@ -156,9 +172,13 @@ impl JoinGroupResponseMember {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 6;
         let out = Self {
-            member_id: dec.string(flexible, "JoinGroupResponse.JoinGroupResponseMember.member_id")?,
+            member_id: dec
+                .string(flexible, "JoinGroupResponse.JoinGroupResponseMember.member_id")?,
             group_instance_id: if version >= 5 {
-                dec.nullable_string(flexible, "JoinGroupResponse.JoinGroupResponseMember.group_instance_id")?
+                dec.nullable_string(
+                    flexible,
+                    "JoinGroupResponse.JoinGroupResponseMember.group_instance_id",
+                )?
             } else {
                 None
             },

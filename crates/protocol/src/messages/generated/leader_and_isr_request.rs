@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `LeaderAndIsrRequest` (API key 4), versions 0-7.
 #[derive(Debug, Clone, PartialEq)]
@@ -86,9 +88,12 @@ impl Message for LeaderAndIsrRequest {
             });
         }
         if version >= 2 {
-            enc.array(&self.topic_states, flexible, "LeaderAndIsrRequest.topic_states", |enc, value| {
-                value.write(enc, version)
-            })?;
+            enc.array(
+                &self.topic_states,
+                flexible,
+                "LeaderAndIsrRequest.topic_states",
+                |enc, value| value.write(enc, version),
+            )?;
         } else if !self.topic_states.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "LeaderAndIsrRequest",
@@ -96,9 +101,12 @@ impl Message for LeaderAndIsrRequest {
                 version,
             });
         }
-        enc.array(&self.live_leaders, flexible, "LeaderAndIsrRequest.live_leaders", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.live_leaders,
+            flexible,
+            "LeaderAndIsrRequest.live_leaders",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(u32::from(self.control_sequence != -1));
             if self.control_sequence != -1 {
@@ -122,7 +130,11 @@ impl Message for LeaderAndIsrRequest {
                 false
             },
             controller_epoch: dec.i32("LeaderAndIsrRequest.controller_epoch")?,
-            broker_epoch: if version >= 2 { dec.i64("LeaderAndIsrRequest.broker_epoch")? } else { -1 },
+            broker_epoch: if version >= 2 {
+                dec.i64("LeaderAndIsrRequest.broker_epoch")?
+            } else {
+                -1
+            },
             r#type: if version >= 5 { dec.i8("LeaderAndIsrRequest.type")? } else { 0 },
             ungrouped_partition_states: if version <= 1 {
                 dec.array(flexible, 30, "LeaderAndIsrRequest.ungrouped_partition_states", |dec| {
@@ -177,7 +189,11 @@ pub struct LeaderAndIsrTopicState {
 impl LeaderAndIsrTopicState {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 4;
-        enc.string(&self.topic_name, flexible, "LeaderAndIsrRequest.LeaderAndIsrTopicState.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            flexible,
+            "LeaderAndIsrRequest.LeaderAndIsrTopicState.topic_name",
+        )?;
         if version >= 5 {
             enc.uuid(self.topic_id);
         }
@@ -196,7 +212,8 @@ impl LeaderAndIsrTopicState {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 4;
         let out = Self {
-            topic_name: dec.string(flexible, "LeaderAndIsrRequest.LeaderAndIsrTopicState.topic_name")?,
+            topic_name: dec
+                .string(flexible, "LeaderAndIsrRequest.LeaderAndIsrTopicState.topic_name")?,
             topic_id: if version >= 5 {
                 dec.uuid("LeaderAndIsrRequest.LeaderAndIsrTopicState.topic_id")?
             } else {
@@ -231,7 +248,11 @@ impl LeaderAndIsrLiveLeader {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 4;
         enc.i32(self.broker_id);
-        enc.string(&self.host_name, flexible, "LeaderAndIsrRequest.LeaderAndIsrLiveLeader.host_name")?;
+        enc.string(
+            &self.host_name,
+            flexible,
+            "LeaderAndIsrRequest.LeaderAndIsrLiveLeader.host_name",
+        )?;
         enc.i32(self.port);
         if flexible {
             enc.unsigned_varint(0);
@@ -243,7 +264,8 @@ impl LeaderAndIsrLiveLeader {
         let flexible = version >= 4;
         let out = Self {
             broker_id: dec.i32("LeaderAndIsrRequest.LeaderAndIsrLiveLeader.broker_id")?,
-            host_name: dec.string(flexible, "LeaderAndIsrRequest.LeaderAndIsrLiveLeader.host_name")?,
+            host_name: dec
+                .string(flexible, "LeaderAndIsrRequest.LeaderAndIsrLiveLeader.host_name")?,
             port: dec.i32("LeaderAndIsrRequest.LeaderAndIsrLiveLeader.port")?,
         };
         if flexible {
@@ -363,14 +385,20 @@ impl LeaderAndIsrPartitionState {
             } else {
                 String::new()
             },
-            partition_index: dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.partition_index")?,
-            controller_epoch: dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.controller_epoch")?,
+            partition_index: dec
+                .i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.partition_index")?,
+            controller_epoch: dec
+                .i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.controller_epoch")?,
             leader: dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.leader")?,
             leader_epoch: dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.leader_epoch")?,
-            isr: dec.array(flexible, 4, "LeaderAndIsrRequest.LeaderAndIsrPartitionState.isr", |dec| {
-                dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.isr")
-            })?,
-            partition_epoch: dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.partition_epoch")?,
+            isr: dec.array(
+                flexible,
+                4,
+                "LeaderAndIsrRequest.LeaderAndIsrPartitionState.isr",
+                |dec| dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.isr"),
+            )?,
+            partition_epoch: dec
+                .i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.partition_epoch")?,
             replicas: dec.array(
                 flexible,
                 4,
@@ -392,7 +420,9 @@ impl LeaderAndIsrPartitionState {
                     flexible,
                     4,
                     "LeaderAndIsrRequest.LeaderAndIsrPartitionState.removing_replicas",
-                    |dec| dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.removing_replicas"),
+                    |dec| {
+                        dec.i32("LeaderAndIsrRequest.LeaderAndIsrPartitionState.removing_replicas")
+                    },
                 )?
             } else {
                 Vec::new()

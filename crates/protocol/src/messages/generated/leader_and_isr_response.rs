@@ -154,7 +154,8 @@ impl LeaderAndIsrPartitionError {
             } else {
                 String::new()
             },
-            partition_index: dec.i32("LeaderAndIsrResponse.LeaderAndIsrPartitionError.partition_index")?,
+            partition_index: dec
+                .i32("LeaderAndIsrResponse.LeaderAndIsrPartitionError.partition_index")?,
             error_code: dec
                 .i16("LeaderAndIsrResponse.LeaderAndIsrPartitionError.error_code")
                 .map(ErrorCode)?,

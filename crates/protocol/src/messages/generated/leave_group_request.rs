@@ -58,7 +58,9 @@ impl Message for LeaveGroupRequest {
                 String::new()
             },
             members: if version >= 3 {
-                dec.array(flexible, 3, "LeaveGroupRequest.members", |dec| MemberIdentity::read(dec, version))?
+                dec.array(flexible, 3, "LeaveGroupRequest.members", |dec| {
+                    MemberIdentity::read(dec, version)
+                })?
             } else {
                 Vec::new()
             },
@@ -96,7 +98,11 @@ impl MemberIdentity {
             "LeaveGroupRequest.MemberIdentity.group_instance_id",
         )?;
         if version == 5 {
-            enc.nullable_string(self.reason.as_deref(), flexible, "LeaveGroupRequest.MemberIdentity.reason")?;
+            enc.nullable_string(
+                self.reason.as_deref(),
+                flexible,
+                "LeaveGroupRequest.MemberIdentity.reason",
+            )?;
         }
         if flexible {
             enc.unsigned_varint(0);

@@ -45,7 +45,11 @@ impl Message for LeaveGroupResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 4;
         let out = Self {
-            throttle_time_ms: if version >= 1 { dec.i32("LeaveGroupResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 1 {
+                dec.i32("LeaveGroupResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             error_code: dec.i16("LeaveGroupResponse.error_code").map(ErrorCode)?,
             members: if version >= 3 {
                 dec.array(flexible, 5, "LeaveGroupResponse.members", |dec| {
@@ -75,7 +79,11 @@ pub struct MemberResponse {
 
 impl Default for MemberResponse {
     fn default() -> Self {
-        Self { member_id: String::new(), group_instance_id: Some(String::new()), error_code: ErrorCode::NONE }
+        Self {
+            member_id: String::new(),
+            group_instance_id: Some(String::new()),
+            error_code: ErrorCode::NONE,
+        }
     }
 }
 

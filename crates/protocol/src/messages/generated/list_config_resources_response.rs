@@ -36,9 +36,12 @@ impl Message for ListConfigResourcesResponse {
         let out = Self {
             throttle_time_ms: dec.i32("ListConfigResourcesResponse.throttle_time_ms")?,
             error_code: dec.i16("ListConfigResourcesResponse.error_code").map(ErrorCode)?,
-            config_resources: dec.array(true, 2, "ListConfigResourcesResponse.config_resources", |dec| {
-                ConfigResource::read(dec, version)
-            })?,
+            config_resources: dec.array(
+                true,
+                2,
+                "ListConfigResourcesResponse.config_resources",
+                |dec| ConfigResource::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ListConfigResourcesResponse")?;
 
@@ -63,7 +66,11 @@ impl Default for ConfigResource {
 
 impl ConfigResource {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.resource_name, true, "ListConfigResourcesResponse.ConfigResource.resource_name")?;
+        enc.string(
+            &self.resource_name,
+            true,
+            "ListConfigResourcesResponse.ConfigResource.resource_name",
+        )?;
         if version == 1 {
             enc.i8(self.resource_type);
         }
@@ -73,7 +80,8 @@ impl ConfigResource {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            resource_name: dec.string(true, "ListConfigResourcesResponse.ConfigResource.resource_name")?,
+            resource_name: dec
+                .string(true, "ListConfigResourcesResponse.ConfigResource.resource_name")?,
             resource_type: if version == 1 {
                 dec.i8("ListConfigResourcesResponse.ConfigResource.resource_type")?
             } else {

@@ -19,9 +19,12 @@ impl Message for ListGroupsRequest {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 3;
         if version >= 4 {
-            enc.array(&self.states_filter, flexible, "ListGroupsRequest.states_filter", |enc, value| {
-                enc.string(value, flexible, "ListGroupsRequest.states_filter")
-            })?;
+            enc.array(
+                &self.states_filter,
+                flexible,
+                "ListGroupsRequest.states_filter",
+                |enc, value| enc.string(value, flexible, "ListGroupsRequest.states_filter"),
+            )?;
         } else if !self.states_filter.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "ListGroupsRequest",
@@ -30,9 +33,12 @@ impl Message for ListGroupsRequest {
             });
         }
         if version == 5 {
-            enc.array(&self.types_filter, flexible, "ListGroupsRequest.types_filter", |enc, value| {
-                enc.string(value, flexible, "ListGroupsRequest.types_filter")
-            })?;
+            enc.array(
+                &self.types_filter,
+                flexible,
+                "ListGroupsRequest.types_filter",
+                |enc, value| enc.string(value, flexible, "ListGroupsRequest.types_filter"),
+            )?;
         } else if !self.types_filter.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "ListGroupsRequest",

@@ -37,10 +37,15 @@ impl Message for ListGroupsResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 3;
         let out = Self {
-            throttle_time_ms: if version >= 1 { dec.i32("ListGroupsResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 1 {
+                dec.i32("ListGroupsResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             error_code: dec.i16("ListGroupsResponse.error_code").map(ErrorCode)?,
-            groups: dec
-                .array(flexible, 3, "ListGroupsResponse.groups", |dec| ListedGroup::read(dec, version))?,
+            groups: dec.array(flexible, 3, "ListGroupsResponse.groups", |dec| {
+                ListedGroup::read(dec, version)
+            })?,
         };
         if flexible {
             dec.skip_tagged_fields("ListGroupsResponse")?;

@@ -49,7 +49,11 @@ impl Message for ListOffsetsRequest {
         let flexible = version >= 6;
         let out = Self {
             replica_id: dec.i32("ListOffsetsRequest.replica_id")?,
-            isolation_level: if version >= 2 { dec.i8("ListOffsetsRequest.isolation_level")? } else { 0 },
+            isolation_level: if version >= 2 {
+                dec.i8("ListOffsetsRequest.isolation_level")?
+            } else {
+                0
+            },
             topics: dec.array(flexible, 3, "ListOffsetsRequest.topics", |dec| {
                 ListOffsetsTopic::read(dec, version)
             })?,
@@ -96,9 +100,12 @@ impl ListOffsetsTopic {
         let flexible = version >= 6;
         let out = Self {
             name: dec.string(flexible, "ListOffsetsRequest.ListOffsetsTopic.name")?,
-            partitions: dec.array(flexible, 12, "ListOffsetsRequest.ListOffsetsTopic.partitions", |dec| {
-                ListOffsetsPartition::read(dec, version)
-            })?,
+            partitions: dec.array(
+                flexible,
+                12,
+                "ListOffsetsRequest.ListOffsetsTopic.partitions",
+                |dec| ListOffsetsPartition::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("ListOffsetsRequest.ListOffsetsTopic")?;

@@ -34,7 +34,11 @@ impl Message for ListOffsetsResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 6;
         let out = Self {
-            throttle_time_ms: if version >= 2 { dec.i32("ListOffsetsResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 2 {
+                dec.i32("ListOffsetsResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             topics: dec.array(flexible, 3, "ListOffsetsResponse.topics", |dec| {
                 ListOffsetsTopicResponse::read(dec, version)
             })?,
@@ -106,7 +110,13 @@ pub struct ListOffsetsPartitionResponse {
 
 impl Default for ListOffsetsPartitionResponse {
     fn default() -> Self {
-        Self { partition_index: 0, error_code: ErrorCode::NONE, timestamp: -1, offset: -1, leader_epoch: -1 }
+        Self {
+            partition_index: 0,
+            error_code: ErrorCode::NONE,
+            timestamp: -1,
+            offset: -1,
+            leader_epoch: -1,
+        }
     }
 }
 
@@ -135,7 +145,8 @@ impl ListOffsetsPartitionResponse {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 6;
         let out = Self {
-            partition_index: dec.i32("ListOffsetsResponse.ListOffsetsPartitionResponse.partition_index")?,
+            partition_index: dec
+                .i32("ListOffsetsResponse.ListOffsetsPartitionResponse.partition_index")?,
             error_code: dec
                 .i16("ListOffsetsResponse.ListOffsetsPartitionResponse.error_code")
                 .map(ErrorCode)?,

@@ -38,9 +38,12 @@ impl Message for ListPartitionReassignmentsRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
             timeout_ms: dec.i32("ListPartitionReassignmentsRequest.timeout_ms")?,
-            topics: dec.nullable_array(true, 3, "ListPartitionReassignmentsRequest.topics", |dec| {
-                ListPartitionReassignmentsTopics::read(dec, version)
-            })?,
+            topics: dec.nullable_array(
+                true,
+                3,
+                "ListPartitionReassignmentsRequest.topics",
+                |dec| ListPartitionReassignmentsTopics::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ListPartitionReassignmentsRequest")?;
 
@@ -86,7 +89,9 @@ impl ListPartitionReassignmentsTopics {
         let out = Self { name: dec.string(true, "ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics.name")?,
 partition_indexes: dec.array(true, 4, "ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics.partition_indexes", |dec| dec.i32("ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics.partition_indexes"))?,
  };
-        dec.skip_tagged_fields("ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics")?;
+        dec.skip_tagged_fields(
+            "ListPartitionReassignmentsRequest.ListPartitionReassignmentsTopics",
+        )?;
 
         Ok(out)
     }

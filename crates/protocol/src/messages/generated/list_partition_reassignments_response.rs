@@ -39,9 +39,12 @@ impl Message for ListPartitionReassignmentsResponse {
             true,
             "ListPartitionReassignmentsResponse.error_message",
         )?;
-        enc.array(&self.topics, true, "ListPartitionReassignmentsResponse.topics", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.topics,
+            true,
+            "ListPartitionReassignmentsResponse.topics",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -51,7 +54,8 @@ impl Message for ListPartitionReassignmentsResponse {
         let out = Self {
             throttle_time_ms: dec.i32("ListPartitionReassignmentsResponse.throttle_time_ms")?,
             error_code: dec.i16("ListPartitionReassignmentsResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "ListPartitionReassignmentsResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "ListPartitionReassignmentsResponse.error_message")?,
             topics: dec.array(true, 3, "ListPartitionReassignmentsResponse.topics", |dec| {
                 OngoingTopicReassignment::read(dec, version)
             })?,
@@ -73,7 +77,11 @@ pub struct OngoingTopicReassignment {
 
 impl OngoingTopicReassignment {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.name, true, "ListPartitionReassignmentsResponse.OngoingTopicReassignment.name")?;
+        enc.string(
+            &self.name,
+            true,
+            "ListPartitionReassignmentsResponse.OngoingTopicReassignment.name",
+        )?;
         enc.array(
             &self.partitions,
             true,
@@ -86,7 +94,8 @@ impl OngoingTopicReassignment {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            name: dec.string(true, "ListPartitionReassignmentsResponse.OngoingTopicReassignment.name")?,
+            name: dec
+                .string(true, "ListPartitionReassignmentsResponse.OngoingTopicReassignment.name")?,
             partitions: dec.array(
                 true,
                 8,

@@ -32,9 +32,12 @@ impl Message for ListTransactionsRequest {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.state_filters, true, "ListTransactionsRequest.state_filters", |enc, value| {
-            enc.string(value, true, "ListTransactionsRequest.state_filters")
-        })?;
+        enc.array(
+            &self.state_filters,
+            true,
+            "ListTransactionsRequest.state_filters",
+            |enc, value| enc.string(value, true, "ListTransactionsRequest.state_filters"),
+        )?;
         enc.array(
             &self.producer_id_filters,
             true,

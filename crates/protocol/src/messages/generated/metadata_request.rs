@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `MetadataRequest` (API key 3), versions 0-13.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,13 +36,22 @@ impl Message for MetadataRequest {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 9;
         if version >= 1 {
-            enc.nullable_array(self.topics.as_deref(), flexible, "MetadataRequest.topics", |enc, value| {
+            enc.nullable_array(
+                self.topics.as_deref(),
+                flexible,
+                "MetadataRequest.topics",
+                |enc, value| value.write(enc, version),
+            )?;
+        } else {
+            let value = crate::messages::required(
+                self.topics.as_ref(),
+                "MetadataRequest",
+                "topics",
+                version,
+            )?;
+            enc.array(value, flexible, "MetadataRequest.topics", |enc, value| {
                 value.write(enc, version)
             })?;
-        } else {
-            let value =
-                crate::messages::required(self.topics.as_ref(), "MetadataRequest", "topics", version)?;
-            enc.array(value, flexible, "MetadataRequest.topics", |enc, value| value.write(enc, version))?;
         }
         if version >= 4 {
             enc.bool(self.allow_auto_topic_creation);
@@ -138,7 +149,11 @@ impl MetadataRequestTopic {
             enc.uuid(self.topic_id);
         }
         if version >= 10 {
-            enc.nullable_string(self.name.as_deref(), flexible, "MetadataRequest.MetadataRequestTopic.name")?;
+            enc.nullable_string(
+                self.name.as_deref(),
+                flexible,
+                "MetadataRequest.MetadataRequestTopic.name",
+            )?;
         } else {
             let value = crate::messages::required(
                 self.name.as_ref(),

@@ -49,12 +49,18 @@ impl Message for MetadataResponse {
             value.write(enc, version)
         })?;
         if version >= 2 {
-            enc.nullable_string(self.cluster_id.as_deref(), flexible, "MetadataResponse.cluster_id")?;
+            enc.nullable_string(
+                self.cluster_id.as_deref(),
+                flexible,
+                "MetadataResponse.cluster_id",
+            )?;
         }
         if version >= 1 {
             enc.i32(self.controller_id);
         }
-        enc.array(&self.topics, flexible, "MetadataResponse.topics", |enc, value| value.write(enc, version))?;
+        enc.array(&self.topics, flexible, "MetadataResponse.topics", |enc, value| {
+            value.write(enc, version)
+        })?;
         if (8..=10).contains(&version) {
             enc.i32(self.cluster_authorized_operations);
         } else if self.cluster_authorized_operations != i32::MIN {
@@ -77,7 +83,11 @@ impl Message for MetadataResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 9;
         let out = Self {
-            throttle_time_ms: if version >= 3 { dec.i32("MetadataResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 3 {
+                dec.i32("MetadataResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             brokers: dec.array(flexible, 10, "MetadataResponse.brokers", |dec| {
                 MetadataResponseBroker::read(dec, version)
             })?,
@@ -86,7 +96,11 @@ impl Message for MetadataResponse {
             } else {
                 None
             },
-            controller_id: if version >= 1 { dec.i32("MetadataResponse.controller_id")? } else { -1 },
+            controller_id: if version >= 1 {
+                dec.i32("MetadataResponse.controller_id")?
+            } else {
+                -1
+            },
             topics: dec.array(flexible, 8, "MetadataResponse.topics", |dec| {
                 MetadataResponseTopic::read(dec, version)
             })?,
@@ -238,7 +252,9 @@ impl MetadataResponseTopic {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 9;
         let out = Self {
-            error_code: dec.i16("MetadataResponse.MetadataResponseTopic.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("MetadataResponse.MetadataResponseTopic.error_code")
+                .map(ErrorCode)?,
             name: if version >= 12 {
                 dec.nullable_string(flexible, "MetadataResponse.MetadataResponseTopic.name")?
             } else {
@@ -353,8 +369,11 @@ impl MetadataResponsePartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 9;
         let out = Self {
-            error_code: dec.i16("MetadataResponse.MetadataResponsePartition.error_code").map(ErrorCode)?,
-            partition_index: dec.i32("MetadataResponse.MetadataResponsePartition.partition_index")?,
+            error_code: dec
+                .i16("MetadataResponse.MetadataResponsePartition.error_code")
+                .map(ErrorCode)?,
+            partition_index: dec
+                .i32("MetadataResponse.MetadataResponsePartition.partition_index")?,
             leader_id: dec.i32("MetadataResponse.MetadataResponsePartition.leader_id")?,
             leader_epoch: if version >= 7 {
                 dec.i32("MetadataResponse.MetadataResponsePartition.leader_epoch")?

@@ -440,7 +440,8 @@ pub use alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsResponse,
 };
 pub use alter_share_group_offsets_request::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
+    AlterShareGroupOffsetsRequestTopic,
 };
 pub use alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponse, AlterShareGroupOffsetsResponsePartition,
@@ -453,7 +454,9 @@ pub use alter_user_scram_credentials_response::{
     AlterUserScramCredentialsResponse, AlterUserScramCredentialsResult,
 };
 pub use api_versions_request::ApiVersionsRequest;
-pub use api_versions_response::{ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey};
+pub use api_versions_response::{
+    ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
 pub use consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
 pub use consumer_group_current_member_assignment_value::ConsumerGroupCurrentMemberAssignmentValue;
 pub use consumer_group_describe_request::ConsumerGroupDescribeRequest;
@@ -487,12 +490,16 @@ pub use create_partitions_response::{CreatePartitionsResponse, CreatePartitionsT
 pub use create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-pub use create_topics_response::{CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse};
+pub use create_topics_response::{
+    CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
+};
 pub use delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
 pub use delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsResponse};
 pub use delete_groups_request::DeleteGroupsRequest;
 pub use delete_groups_response::{DeletableGroupResult, DeleteGroupsResponse};
-pub use delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+pub use delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
+};
 pub use delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
@@ -514,9 +521,12 @@ pub use describe_cluster_request::DescribeClusterRequest;
 pub use describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 pub use describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 pub use describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+    DescribeConfigsSynonym,
 };
-pub use describe_delegation_token_request::{DescribeDelegationTokenOwner, DescribeDelegationTokenRequest};
+pub use describe_delegation_token_request::{
+    DescribeDelegationTokenOwner, DescribeDelegationTokenRequest,
+};
 pub use describe_delegation_token_response::{
     DescribeDelegationTokenResponse, DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
@@ -571,14 +581,20 @@ pub use incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 pub use incremental_alter_configs_response::IncrementalAlterConfigsResponse;
 pub use init_producer_id_request::InitProducerIdRequest;
 pub use init_producer_id_response::InitProducerIdResponse;
-pub use initialize_share_group_state_request::{InitializeShareGroupStateRequest, InitializeStateData};
-pub use initialize_share_group_state_response::{InitializeShareGroupStateResponse, InitializeStateResult};
+pub use initialize_share_group_state_request::{
+    InitializeShareGroupStateRequest, InitializeStateData,
+};
+pub use initialize_share_group_state_response::{
+    InitializeShareGroupStateResponse, InitializeStateResult,
+};
 pub use join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 pub use join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
 pub use leader_and_isr_request::{
     LeaderAndIsrLiveLeader, LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,
 };
-pub use leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrResponse, LeaderAndIsrTopicError};
+pub use leader_and_isr_response::{
+    LeaderAndIsrPartitionError, LeaderAndIsrResponse, LeaderAndIsrTopicError,
+};
 pub use leave_group_request::{LeaveGroupRequest, MemberIdentity};
 pub use leave_group_response::{LeaveGroupResponse, MemberResponse};
 pub use list_config_resources_request::ListConfigResourcesRequest;
@@ -625,7 +641,9 @@ pub use offset_fetch_response::{
 pub use offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-pub use offset_for_leader_epoch_response::{OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult};
+pub use offset_for_leader_epoch_response::{
+    OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
+};
 pub use produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 pub use produce_response::{
     BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
@@ -634,7 +652,9 @@ pub use push_telemetry_request::PushTelemetryRequest;
 pub use push_telemetry_response::PushTelemetryResponse;
 pub use read_share_group_state_request::{ReadShareGroupStateRequest, ReadStateData};
 pub use read_share_group_state_response::{ReadShareGroupStateResponse, ReadStateResult};
-pub use read_share_group_state_summary_request::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData};
+pub use read_share_group_state_summary_request::{
+    ReadShareGroupStateSummaryRequest, ReadStateSummaryData,
+};
 pub use read_share_group_state_summary_response::{
     ReadShareGroupStateSummaryResponse, ReadStateSummaryResult,
 };
@@ -648,7 +668,9 @@ pub use sasl_authenticate_request::SaslAuthenticateRequest;
 pub use sasl_authenticate_response::SaslAuthenticateResponse;
 pub use sasl_handshake_request::SaslHandshakeRequest;
 pub use sasl_handshake_response::SaslHandshakeResponse;
-pub use share_acknowledge_request::{AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest};
+pub use share_acknowledge_request::{
+    AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
+};
 pub use share_acknowledge_response::{ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse};
 pub use share_fetch_request::ShareFetchRequest;
 pub use share_fetch_response::{AcquiredRecords, ShareFetchResponse, ShareFetchableTopicResponse};
@@ -679,8 +701,8 @@ pub use stop_replica_request::{
 pub use stop_replica_response::{StopReplicaPartitionError, StopReplicaResponse};
 pub use streams_group_describe_request::StreamsGroupDescribeRequest;
 pub use streams_group_describe_response::{
-    Endpoint, KeyValue, StreamsGroupDescribeResponse, Subtopology, TaskIds, TaskOffset, TopicInfo, Topology,
-    TopologyDescription, TopologyDescriptionGlobalStore, TopologyDescriptionNode,
+    Endpoint, KeyValue, StreamsGroupDescribeResponse, Subtopology, TaskIds, TaskOffset, TopicInfo,
+    Topology, TopologyDescription, TopologyDescriptionGlobalStore, TopologyDescriptionNode,
     TopologyDescriptionSubtopology,
 };
 pub use sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
@@ -700,13 +722,15 @@ pub use unregister_controller_response::UnregisterControllerResponse;
 pub use update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 pub use update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 pub use update_metadata_request::{
-    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState, UpdateMetadataRequest,
-    UpdateMetadataTopicState,
+    UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState,
+    UpdateMetadataRequest, UpdateMetadataTopicState,
 };
 pub use update_metadata_response::UpdateMetadataResponse;
 pub use write_share_group_state_request::{WriteShareGroupStateRequest, WriteStateData};
 pub use write_share_group_state_response::{WriteShareGroupStateResponse, WriteStateResult};
-pub use write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
+pub use write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
+};
 pub use write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersResponse,

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `OffsetCommitRequest` (API key 8), versions 2-10.
 #[derive(Debug, Clone, PartialEq)]
@@ -72,7 +74,8 @@ impl Message for OffsetCommitRequest {
         let flexible = version >= 8;
         let out = Self {
             group_id: dec.string(flexible, "OffsetCommitRequest.group_id")?,
-            generation_id_or_member_epoch: dec.i32("OffsetCommitRequest.generation_id_or_member_epoch")?,
+            generation_id_or_member_epoch: dec
+                .i32("OffsetCommitRequest.generation_id_or_member_epoch")?,
             member_id: dec.string(flexible, "OffsetCommitRequest.member_id")?,
             group_instance_id: if version >= 7 {
                 dec.nullable_string(flexible, "OffsetCommitRequest.group_instance_id")?
@@ -205,8 +208,10 @@ impl OffsetCommitRequestPartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 8;
         let out = Self {
-            partition_index: dec.i32("OffsetCommitRequest.OffsetCommitRequestPartition.partition_index")?,
-            committed_offset: dec.i64("OffsetCommitRequest.OffsetCommitRequestPartition.committed_offset")?,
+            partition_index: dec
+                .i32("OffsetCommitRequest.OffsetCommitRequestPartition.partition_index")?,
+            committed_offset: dec
+                .i64("OffsetCommitRequest.OffsetCommitRequestPartition.committed_offset")?,
             committed_leader_epoch: if version >= 6 {
                 dec.i32("OffsetCommitRequest.OffsetCommitRequestPartition.committed_leader_epoch")?
             } else {

@@ -65,7 +65,11 @@ impl OffsetCommitResponseTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 8;
         if version <= 9 {
-            enc.string(&self.name, flexible, "OffsetCommitResponse.OffsetCommitResponseTopic.name")?;
+            enc.string(
+                &self.name,
+                flexible,
+                "OffsetCommitResponse.OffsetCommitResponseTopic.name",
+            )?;
         }
         if version == 10 {
             enc.uuid(self.topic_id);
@@ -132,7 +136,8 @@ impl OffsetCommitResponsePartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 8;
         let out = Self {
-            partition_index: dec.i32("OffsetCommitResponse.OffsetCommitResponsePartition.partition_index")?,
+            partition_index: dec
+                .i32("OffsetCommitResponse.OffsetCommitResponsePartition.partition_index")?,
             error_code: dec
                 .i16("OffsetCommitResponse.OffsetCommitResponsePartition.error_code")
                 .map(ErrorCode)?,

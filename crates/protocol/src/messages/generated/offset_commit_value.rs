@@ -65,10 +65,18 @@ impl Message for OffsetCommitValue {
         let flexible = version == 4;
         let mut out = Self {
             offset: dec.i64("OffsetCommitValue.offset")?,
-            leader_epoch: if version >= 3 { dec.i32("OffsetCommitValue.leader_epoch")? } else { -1 },
+            leader_epoch: if version >= 3 {
+                dec.i32("OffsetCommitValue.leader_epoch")?
+            } else {
+                -1
+            },
             metadata: dec.string(flexible, "OffsetCommitValue.metadata")?,
             commit_timestamp: dec.i64("OffsetCommitValue.commit_timestamp")?,
-            expire_timestamp: if version == 1 { dec.i64("OffsetCommitValue.expire_timestamp")? } else { -1 },
+            expire_timestamp: if version == 1 {
+                dec.i64("OffsetCommitValue.expire_timestamp")?
+            } else {
+                -1
+            },
             topic_id: Uuid::ZERO,
         };
         if flexible {

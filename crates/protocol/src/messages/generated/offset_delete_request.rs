@@ -18,7 +18,9 @@ impl Message for OffsetDeleteRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.string(&self.group_id, false, "OffsetDeleteRequest.group_id")?;
-        enc.array(&self.topics, false, "OffsetDeleteRequest.topics", |enc, value| value.write(enc, version))?;
+        enc.array(&self.topics, false, "OffsetDeleteRequest.topics", |enc, value| {
+            value.write(enc, version)
+        })?;
         Ok(())
     }
 
@@ -87,7 +89,8 @@ impl OffsetDeleteRequestPartition {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
-            partition_index: dec.i32("OffsetDeleteRequest.OffsetDeleteRequestPartition.partition_index")?,
+            partition_index: dec
+                .i32("OffsetDeleteRequest.OffsetDeleteRequestPartition.partition_index")?,
         })
     }
 }

@@ -91,7 +91,8 @@ impl OffsetDeleteResponsePartition {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
-            partition_index: dec.i32("OffsetDeleteResponse.OffsetDeleteResponsePartition.partition_index")?,
+            partition_index: dec
+                .i32("OffsetDeleteResponse.OffsetDeleteResponsePartition.partition_index")?,
             error_code: dec
                 .i16("OffsetDeleteResponse.OffsetDeleteResponsePartition.error_code")
                 .map(ErrorCode)?,

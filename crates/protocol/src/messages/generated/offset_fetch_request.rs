@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `OffsetFetchRequest` (API key 9), versions 1-10.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,7 +19,12 @@ pub struct OffsetFetchRequest {
 
 impl Default for OffsetFetchRequest {
     fn default() -> Self {
-        Self { group_id: String::new(), topics: Some(Vec::new()), groups: Vec::new(), require_stable: false }
+        Self {
+            group_id: String::new(),
+            topics: Some(Vec::new()),
+            groups: Vec::new(),
+            require_stable: false,
+        }
     }
 }
 
@@ -46,8 +53,12 @@ impl Message for OffsetFetchRequest {
                     |enc, value| value.write(enc, version),
                 )?;
             } else {
-                let value =
-                    crate::messages::required(self.topics.as_ref(), "OffsetFetchRequest", "topics", version)?;
+                let value = crate::messages::required(
+                    self.topics.as_ref(),
+                    "OffsetFetchRequest",
+                    "topics",
+                    version,
+                )?;
                 enc.array(value, flexible, "OffsetFetchRequest.topics", |enc, value| {
                     value.write(enc, version)
                 })?;
@@ -114,7 +125,11 @@ impl Message for OffsetFetchRequest {
             } else {
                 Vec::new()
             },
-            require_stable: if version >= 7 { dec.bool("OffsetFetchRequest.require_stable")? } else { false },
+            require_stable: if version >= 7 {
+                dec.bool("OffsetFetchRequest.require_stable")?
+            } else {
+                false
+            },
         };
         if flexible {
             dec.skip_tagged_fields("OffsetFetchRequest")?;
@@ -189,7 +204,12 @@ pub struct OffsetFetchRequestGroup {
 
 impl Default for OffsetFetchRequestGroup {
     fn default() -> Self {
-        Self { group_id: String::new(), member_id: None, member_epoch: -1, topics: Some(Vec::new()) }
+        Self {
+            group_id: String::new(),
+            member_id: None,
+            member_epoch: -1,
+            topics: Some(Vec::new()),
+        }
     }
 }
 

@@ -60,7 +60,11 @@ impl Message for OffsetFetchResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 6;
         let out = Self {
-            throttle_time_ms: if version >= 3 { dec.i32("OffsetFetchResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 3 {
+                dec.i32("OffsetFetchResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             topics: if version <= 7 {
                 dec.array(flexible, 3, "OffsetFetchResponse.topics", |dec| {
                     OffsetFetchResponseTopic::read(dec, version)
@@ -181,15 +185,19 @@ impl OffsetFetchResponsePartition {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 6;
         let out = Self {
-            partition_index: dec.i32("OffsetFetchResponse.OffsetFetchResponsePartition.partition_index")?,
-            committed_offset: dec.i64("OffsetFetchResponse.OffsetFetchResponsePartition.committed_offset")?,
+            partition_index: dec
+                .i32("OffsetFetchResponse.OffsetFetchResponsePartition.partition_index")?,
+            committed_offset: dec
+                .i64("OffsetFetchResponse.OffsetFetchResponsePartition.committed_offset")?,
             committed_leader_epoch: if version >= 5 {
                 dec.i32("OffsetFetchResponse.OffsetFetchResponsePartition.committed_leader_epoch")?
             } else {
                 -1
             },
-            metadata: dec
-                .nullable_string(flexible, "OffsetFetchResponse.OffsetFetchResponsePartition.metadata")?,
+            metadata: dec.nullable_string(
+                flexible,
+                "OffsetFetchResponse.OffsetFetchResponsePartition.metadata",
+            )?,
             error_code: dec
                 .i16("OffsetFetchResponse.OffsetFetchResponsePartition.error_code")
                 .map(ErrorCode)?,
@@ -229,10 +237,15 @@ impl OffsetFetchResponseGroup {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             group_id: dec.string(true, "OffsetFetchResponse.OffsetFetchResponseGroup.group_id")?,
-            topics: dec.array(true, 3, "OffsetFetchResponse.OffsetFetchResponseGroup.topics", |dec| {
-                OffsetFetchResponseTopics::read(dec, version)
-            })?,
-            error_code: dec.i16("OffsetFetchResponse.OffsetFetchResponseGroup.error_code").map(ErrorCode)?,
+            topics: dec.array(
+                true,
+                3,
+                "OffsetFetchResponse.OffsetFetchResponseGroup.topics",
+                |dec| OffsetFetchResponseTopics::read(dec, version),
+            )?,
+            error_code: dec
+                .i16("OffsetFetchResponse.OffsetFetchResponseGroup.error_code")
+                .map(ErrorCode)?,
         };
         dec.skip_tagged_fields("OffsetFetchResponse.OffsetFetchResponseGroup")?;
 
@@ -338,13 +351,16 @@ impl OffsetFetchResponsePartitions {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition_index: dec.i32("OffsetFetchResponse.OffsetFetchResponsePartitions.partition_index")?,
+            partition_index: dec
+                .i32("OffsetFetchResponse.OffsetFetchResponsePartitions.partition_index")?,
             committed_offset: dec
                 .i64("OffsetFetchResponse.OffsetFetchResponsePartitions.committed_offset")?,
             committed_leader_epoch: dec
                 .i32("OffsetFetchResponse.OffsetFetchResponsePartitions.committed_leader_epoch")?,
-            metadata: dec
-                .nullable_string(true, "OffsetFetchResponse.OffsetFetchResponsePartitions.metadata")?,
+            metadata: dec.nullable_string(
+                true,
+                "OffsetFetchResponse.OffsetFetchResponsePartitions.metadata",
+            )?,
             error_code: dec
                 .i16("OffsetFetchResponse.OffsetFetchResponsePartitions.error_code")
                 .map(ErrorCode)?,

@@ -40,7 +40,11 @@ impl Message for OffsetForLeaderEpochRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version == 4;
         let out = Self {
-            replica_id: if version >= 3 { dec.i32("OffsetForLeaderEpochRequest.replica_id")? } else { -2 },
+            replica_id: if version >= 3 {
+                dec.i32("OffsetForLeaderEpochRequest.replica_id")?
+            } else {
+                -2
+            },
             topics: dec.array(flexible, 3, "OffsetForLeaderEpochRequest.topics", |dec| {
                 OffsetForLeaderTopic::read(dec, version)
             })?,
@@ -69,7 +73,11 @@ pub struct OffsetForLeaderTopic {
 impl OffsetForLeaderTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 4;
-        enc.string(&self.topic, flexible, "OffsetForLeaderEpochRequest.OffsetForLeaderTopic.topic")?;
+        enc.string(
+            &self.topic,
+            flexible,
+            "OffsetForLeaderEpochRequest.OffsetForLeaderTopic.topic",
+        )?;
         enc.array(
             &self.partitions,
             flexible,
@@ -85,7 +93,8 @@ impl OffsetForLeaderTopic {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            topic: dec.string(flexible, "OffsetForLeaderEpochRequest.OffsetForLeaderTopic.topic")?,
+            topic: dec
+                .string(flexible, "OffsetForLeaderEpochRequest.OffsetForLeaderTopic.topic")?,
             partitions: dec.array(
                 flexible,
                 12,
@@ -135,7 +144,8 @@ impl OffsetForLeaderPartition {
             partition: dec.i32("OffsetForLeaderEpochRequest.OffsetForLeaderPartition.partition")?,
             current_leader_epoch: dec
                 .i32("OffsetForLeaderEpochRequest.OffsetForLeaderPartition.current_leader_epoch")?,
-            leader_epoch: dec.i32("OffsetForLeaderEpochRequest.OffsetForLeaderPartition.leader_epoch")?,
+            leader_epoch: dec
+                .i32("OffsetForLeaderEpochRequest.OffsetForLeaderPartition.leader_epoch")?,
         };
         if flexible {
             dec.skip_tagged_fields("OffsetForLeaderEpochRequest.OffsetForLeaderPartition")?;

@@ -56,7 +56,11 @@ pub struct OffsetForLeaderTopicResult {
 impl OffsetForLeaderTopicResult {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version == 4;
-        enc.string(&self.topic, flexible, "OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.topic")?;
+        enc.string(
+            &self.topic,
+            flexible,
+            "OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.topic",
+        )?;
         enc.array(
             &self.partitions,
             flexible,
@@ -72,7 +76,10 @@ impl OffsetForLeaderTopicResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            topic: dec.string(flexible, "OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.topic")?,
+            topic: dec.string(
+                flexible,
+                "OffsetForLeaderEpochResponse.OffsetForLeaderTopicResult.topic",
+            )?,
             partitions: dec.array(
                 flexible,
                 18,
@@ -122,7 +129,9 @@ impl EpochEndOffset {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version == 4;
         let out = Self {
-            error_code: dec.i16("OffsetForLeaderEpochResponse.EpochEndOffset.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("OffsetForLeaderEpochResponse.EpochEndOffset.error_code")
+                .map(ErrorCode)?,
             partition: dec.i32("OffsetForLeaderEpochResponse.EpochEndOffset.partition")?,
             leader_epoch: dec.i32("OffsetForLeaderEpochResponse.EpochEndOffset.leader_epoch")?,
             end_offset: dec.i64("OffsetForLeaderEpochResponse.EpochEndOffset.end_offset")?,

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ProduceRequest` (API key 0), versions 3-13.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -24,7 +26,11 @@ impl Message for ProduceRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 9;
-        enc.nullable_string(self.transactional_id.as_deref(), flexible, "ProduceRequest.transactional_id")?;
+        enc.nullable_string(
+            self.transactional_id.as_deref(),
+            flexible,
+            "ProduceRequest.transactional_id",
+        )?;
         enc.i16(self.acks);
         enc.i32(self.timeout_ms);
         enc.array(&self.topic_data, flexible, "ProduceRequest.topic_data", |enc, value| {
@@ -131,7 +137,11 @@ impl PartitionProduceData {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 9;
         enc.i32(self.index);
-        enc.nullable_bytes(self.records.as_ref(), flexible, "ProduceRequest.PartitionProduceData.records")?;
+        enc.nullable_bytes(
+            self.records.as_ref(),
+            flexible,
+            "ProduceRequest.PartitionProduceData.records",
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }

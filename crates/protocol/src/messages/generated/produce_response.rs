@@ -35,9 +35,12 @@ impl Message for ProduceResponse {
             enc.unsigned_varint(u32::from(version >= 10 && !self.node_endpoints.is_empty()));
             if version >= 10 && !self.node_endpoints.is_empty() {
                 enc.tagged_field(0, "ProduceResponse.node_endpoints", |enc| {
-                    enc.array(&self.node_endpoints, true, "ProduceResponse.node_endpoints", |enc, value| {
-                        value.write(enc, version)
-                    })?;
+                    enc.array(
+                        &self.node_endpoints,
+                        true,
+                        "ProduceResponse.node_endpoints",
+                        |enc, value| value.write(enc, version),
+                    )?;
                     Ok(())
                 })?;
             }
@@ -205,10 +208,14 @@ impl PartitionProduceResponse {
                 version >= 10 && self.current_leader != LeaderIdAndEpoch::default(),
             ));
             if version >= 10 && self.current_leader != LeaderIdAndEpoch::default() {
-                enc.tagged_field(0, "ProduceResponse.PartitionProduceResponse.current_leader", |enc| {
-                    self.current_leader.write(enc, version)?;
-                    Ok(())
-                })?;
+                enc.tagged_field(
+                    0,
+                    "ProduceResponse.PartitionProduceResponse.current_leader",
+                    |enc| {
+                        self.current_leader.write(enc, version)?;
+                        Ok(())
+                    },
+                )?;
             }
         }
         Ok(())
@@ -218,23 +225,32 @@ impl PartitionProduceResponse {
         let flexible = version >= 9;
         let mut out = Self {
             index: dec.i32("ProduceResponse.PartitionProduceResponse.index")?,
-            error_code: dec.i16("ProduceResponse.PartitionProduceResponse.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("ProduceResponse.PartitionProduceResponse.error_code")
+                .map(ErrorCode)?,
             base_offset: dec.i64("ProduceResponse.PartitionProduceResponse.base_offset")?,
-            log_append_time_ms: dec.i64("ProduceResponse.PartitionProduceResponse.log_append_time_ms")?,
+            log_append_time_ms: dec
+                .i64("ProduceResponse.PartitionProduceResponse.log_append_time_ms")?,
             log_start_offset: if version >= 5 {
                 dec.i64("ProduceResponse.PartitionProduceResponse.log_start_offset")?
             } else {
                 -1
             },
             record_errors: if version >= 8 {
-                dec.array(flexible, 6, "ProduceResponse.PartitionProduceResponse.record_errors", |dec| {
-                    BatchIndexAndErrorMessage::read(dec, version)
-                })?
+                dec.array(
+                    flexible,
+                    6,
+                    "ProduceResponse.PartitionProduceResponse.record_errors",
+                    |dec| BatchIndexAndErrorMessage::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
             error_message: if version >= 8 {
-                dec.nullable_string(flexible, "ProduceResponse.PartitionProduceResponse.error_message")?
+                dec.nullable_string(
+                    flexible,
+                    "ProduceResponse.PartitionProduceResponse.error_message",
+                )?
             } else {
                 None
             },

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `PushTelemetryRequest` (API key 72), versions 0.
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ReadShareGroupStateRequest` (API key 84), versions 0.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -69,9 +71,12 @@ impl ReadStateData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ReadShareGroupStateRequest.ReadStateData.topic_id")?,
-            partitions: dec.array(true, 9, "ReadShareGroupStateRequest.ReadStateData.partitions", |dec| {
-                PartitionData::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                9,
+                "ReadShareGroupStateRequest.ReadStateData.partitions",
+                |dec| PartitionData::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ReadShareGroupStateRequest.ReadStateData")?;
 

@@ -114,9 +114,13 @@ impl PartitionResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition: dec.i32("ReadShareGroupStateResponse.PartitionResult.partition")?,
-            error_code: dec.i16("ReadShareGroupStateResponse.PartitionResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "ReadShareGroupStateResponse.PartitionResult.error_message")?,
+            error_code: dec
+                .i16("ReadShareGroupStateResponse.PartitionResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "ReadShareGroupStateResponse.PartitionResult.error_message",
+            )?,
             state_epoch: dec.i32("ReadShareGroupStateResponse.PartitionResult.state_epoch")?,
             start_offset: dec.i64("ReadShareGroupStateResponse.PartitionResult.start_offset")?,
             state_batches: dec.array(

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ReadShareGroupStateSummaryRequest` (API key 87), versions 0-1.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -68,7 +70,8 @@ impl ReadStateSummaryData {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ReadShareGroupStateSummaryRequest.ReadStateSummaryData.topic_id")?,
+            topic_id: dec
+                .uuid("ReadShareGroupStateSummaryRequest.ReadStateSummaryData.topic_id")?,
             partitions: dec.array(
                 true,
                 9,
@@ -102,7 +105,8 @@ impl PartitionData {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition: dec.i32("ReadShareGroupStateSummaryRequest.PartitionData.partition")?,
-            leader_epoch: dec.i32("ReadShareGroupStateSummaryRequest.PartitionData.leader_epoch")?,
+            leader_epoch: dec
+                .i32("ReadShareGroupStateSummaryRequest.PartitionData.leader_epoch")?,
         };
         dec.skip_tagged_fields("ReadShareGroupStateSummaryRequest.PartitionData")?;
 

@@ -15,9 +15,12 @@ impl Message for ReadShareGroupStateSummaryResponse {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.array(&self.results, true, "ReadShareGroupStateSummaryResponse.results", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.results,
+            true,
+            "ReadShareGroupStateSummaryResponse.results",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -59,7 +62,8 @@ impl ReadStateSummaryResult {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ReadShareGroupStateSummaryResponse.ReadStateSummaryResult.topic_id")?,
+            topic_id: dec
+                .uuid("ReadShareGroupStateSummaryResponse.ReadStateSummaryResult.topic_id")?,
             partitions: dec.array(
                 true,
                 24,
@@ -131,13 +135,20 @@ impl PartitionResult {
             error_code: dec
                 .i16("ReadShareGroupStateSummaryResponse.PartitionResult.error_code")
                 .map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "ReadShareGroupStateSummaryResponse.PartitionResult.error_message")?,
-            state_epoch: dec.i32("ReadShareGroupStateSummaryResponse.PartitionResult.state_epoch")?,
-            leader_epoch: dec.i32("ReadShareGroupStateSummaryResponse.PartitionResult.leader_epoch")?,
-            start_offset: dec.i64("ReadShareGroupStateSummaryResponse.PartitionResult.start_offset")?,
+            error_message: dec.nullable_string(
+                true,
+                "ReadShareGroupStateSummaryResponse.PartitionResult.error_message",
+            )?,
+            state_epoch: dec
+                .i32("ReadShareGroupStateSummaryResponse.PartitionResult.state_epoch")?,
+            leader_epoch: dec
+                .i32("ReadShareGroupStateSummaryResponse.PartitionResult.leader_epoch")?,
+            start_offset: dec
+                .i64("ReadShareGroupStateSummaryResponse.PartitionResult.start_offset")?,
             delivery_complete_count: if version == 1 {
-                dec.i32("ReadShareGroupStateSummaryResponse.PartitionResult.delivery_complete_count")?
+                dec.i32(
+                    "ReadShareGroupStateSummaryResponse.PartitionResult.delivery_complete_count",
+                )?
             } else {
                 -1
             },

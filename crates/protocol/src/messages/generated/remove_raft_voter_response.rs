@@ -15,7 +15,11 @@ pub struct RemoveRaftVoterResponse {
 
 impl Default for RemoveRaftVoterResponse {
     fn default() -> Self {
-        Self { throttle_time_ms: 0, error_code: ErrorCode::NONE, error_message: Some(String::new()) }
+        Self {
+            throttle_time_ms: 0,
+            error_code: ErrorCode::NONE,
+            error_message: Some(String::new()),
+        }
     }
 }
 
@@ -27,7 +31,11 @@ impl Message for RemoveRaftVoterResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), true, "RemoveRaftVoterResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            true,
+            "RemoveRaftVoterResponse.error_message",
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }

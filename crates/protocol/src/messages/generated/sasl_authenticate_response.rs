@@ -56,7 +56,8 @@ impl Message for SaslAuthenticateResponse {
         let flexible = version == 2;
         let out = Self {
             error_code: dec.i16("SaslAuthenticateResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(flexible, "SaslAuthenticateResponse.error_message")?,
+            error_message: dec
+                .nullable_string(flexible, "SaslAuthenticateResponse.error_message")?,
             auth_bytes: dec.bytes(flexible, "SaslAuthenticateResponse.auth_bytes")?,
             session_lifetime_ms: if version >= 1 {
                 dec.i64("SaslAuthenticateResponse.session_lifetime_ms")?

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ShareAcknowledgeRequest` (API key 79), versions 1-2.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,9 +107,12 @@ impl AcknowledgeTopic {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ShareAcknowledgeRequest.AcknowledgeTopic.topic_id")?,
-            partitions: dec.array(true, 6, "ShareAcknowledgeRequest.AcknowledgeTopic.partitions", |dec| {
-                AcknowledgePartition::read(dec, version)
-            })?,
+            partitions: dec.array(
+                true,
+                6,
+                "ShareAcknowledgeRequest.AcknowledgeTopic.partitions",
+                |dec| AcknowledgePartition::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ShareAcknowledgeRequest.AcknowledgeTopic")?;
 
@@ -139,7 +144,8 @@ impl AcknowledgePartition {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition_index: dec.i32("ShareAcknowledgeRequest.AcknowledgePartition.partition_index")?,
+            partition_index: dec
+                .i32("ShareAcknowledgeRequest.AcknowledgePartition.partition_index")?,
             acknowledgement_batches: dec.array(
                 true,
                 18,

@@ -27,16 +27,23 @@ impl Message for ShareAcknowledgeResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), true, "ShareAcknowledgeResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            true,
+            "ShareAcknowledgeResponse.error_message",
+        )?;
         if version == 2 {
             enc.i32(self.acquisition_lock_timeout_ms);
         }
         enc.array(&self.responses, true, "ShareAcknowledgeResponse.responses", |enc, value| {
             value.write(enc, version)
         })?;
-        enc.array(&self.node_endpoints, true, "ShareAcknowledgeResponse.node_endpoints", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.node_endpoints,
+            true,
+            "ShareAcknowledgeResponse.node_endpoints",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -55,9 +62,12 @@ impl Message for ShareAcknowledgeResponse {
             responses: dec.array(true, 18, "ShareAcknowledgeResponse.responses", |dec| {
                 ShareAcknowledgeTopicResponse::read(dec, version)
             })?,
-            node_endpoints: dec.array(true, 11, "ShareAcknowledgeResponse.node_endpoints", |dec| {
-                NodeEndpoint::read(dec, version)
-            })?,
+            node_endpoints: dec.array(
+                true,
+                11,
+                "ShareAcknowledgeResponse.node_endpoints",
+                |dec| NodeEndpoint::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ShareAcknowledgeResponse")?;
 
@@ -89,7 +99,8 @@ impl ShareAcknowledgeTopicResponse {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ShareAcknowledgeResponse.ShareAcknowledgeTopicResponse.topic_id")?,
+            topic_id: dec
+                .uuid("ShareAcknowledgeResponse.ShareAcknowledgeTopicResponse.topic_id")?,
             partitions: dec.array(
                 true,
                 17,
@@ -133,7 +144,9 @@ impl PartitionData {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             partition_index: dec.i32("ShareAcknowledgeResponse.PartitionData.partition_index")?,
-            error_code: dec.i16("ShareAcknowledgeResponse.PartitionData.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("ShareAcknowledgeResponse.PartitionData.error_code")
+                .map(ErrorCode)?,
             error_message: dec
                 .nullable_string(true, "ShareAcknowledgeResponse.PartitionData.error_message")?,
             current_leader: LeaderIdAndEpoch::read(dec, version)?,
@@ -190,7 +203,11 @@ impl NodeEndpoint {
         enc.i32(self.node_id);
         enc.string(&self.host, true, "ShareAcknowledgeResponse.NodeEndpoint.host")?;
         enc.i32(self.port);
-        enc.nullable_string(self.rack.as_deref(), true, "ShareAcknowledgeResponse.NodeEndpoint.rack")?;
+        enc.nullable_string(
+            self.rack.as_deref(),
+            true,
+            "ShareAcknowledgeResponse.NodeEndpoint.rack",
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `ShareFetchRequest` (API key 78), versions 1-2.
 #[derive(Debug, Clone, PartialEq)]
@@ -76,7 +78,9 @@ impl Message for ShareFetchRequest {
                 version,
             });
         }
-        enc.array(&self.topics, true, "ShareFetchRequest.topics", |enc, value| value.write(enc, version))?;
+        enc.array(&self.topics, true, "ShareFetchRequest.topics", |enc, value| {
+            value.write(enc, version)
+        })?;
         enc.array(
             &self.forgotten_topics_data,
             true,
@@ -103,11 +107,20 @@ impl Message for ShareFetchRequest {
             } else {
                 0
             },
-            is_renew_ack: if version == 2 { dec.bool("ShareFetchRequest.is_renew_ack")? } else { false },
-            topics: dec.array(true, 18, "ShareFetchRequest.topics", |dec| FetchTopic::read(dec, version))?,
-            forgotten_topics_data: dec.array(true, 18, "ShareFetchRequest.forgotten_topics_data", |dec| {
-                ForgottenTopic::read(dec, version)
+            is_renew_ack: if version == 2 {
+                dec.bool("ShareFetchRequest.is_renew_ack")?
+            } else {
+                false
+            },
+            topics: dec.array(true, 18, "ShareFetchRequest.topics", |dec| {
+                FetchTopic::read(dec, version)
             })?,
+            forgotten_topics_data: dec.array(
+                true,
+                18,
+                "ShareFetchRequest.forgotten_topics_data",
+                |dec| ForgottenTopic::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("ShareFetchRequest")?;
 
@@ -132,9 +145,12 @@ pub struct FetchTopic {
 impl FetchTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.array(&self.partitions, true, "ShareFetchRequest.FetchTopic.partitions", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "ShareFetchRequest.FetchTopic.partitions",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -247,10 +263,15 @@ pub struct ForgottenTopic {
 impl ForgottenTopic {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.array(&self.partitions, true, "ShareFetchRequest.ForgottenTopic.partitions", |enc, value| {
-            enc.i32(*value);
-            Ok(())
-        })?;
+        enc.array(
+            &self.partitions,
+            true,
+            "ShareFetchRequest.ForgottenTopic.partitions",
+            |enc, value| {
+                enc.i32(*value);
+                Ok(())
+            },
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -258,9 +279,12 @@ impl ForgottenTopic {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ShareFetchRequest.ForgottenTopic.topic_id")?,
-            partitions: dec.array(true, 4, "ShareFetchRequest.ForgottenTopic.partitions", |dec| {
-                dec.i32("ShareFetchRequest.ForgottenTopic.partitions")
-            })?,
+            partitions: dec.array(
+                true,
+                4,
+                "ShareFetchRequest.ForgottenTopic.partitions",
+                |dec| dec.i32("ShareFetchRequest.ForgottenTopic.partitions"),
+            )?,
         };
         dec.skip_tagged_fields("ShareFetchRequest.ForgottenTopic")?;
 

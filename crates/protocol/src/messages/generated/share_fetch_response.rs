@@ -29,14 +29,21 @@ impl Message for ShareFetchResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), true, "ShareFetchResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            true,
+            "ShareFetchResponse.error_message",
+        )?;
         enc.i32(self.acquisition_lock_timeout_ms);
         enc.array(&self.responses, true, "ShareFetchResponse.responses", |enc, value| {
             value.write(enc, version)
         })?;
-        enc.array(&self.node_endpoints, true, "ShareFetchResponse.node_endpoints", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.node_endpoints,
+            true,
+            "ShareFetchResponse.node_endpoints",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -47,7 +54,8 @@ impl Message for ShareFetchResponse {
             throttle_time_ms: dec.i32("ShareFetchResponse.throttle_time_ms")?,
             error_code: dec.i16("ShareFetchResponse.error_code").map(ErrorCode)?,
             error_message: dec.nullable_string(true, "ShareFetchResponse.error_message")?,
-            acquisition_lock_timeout_ms: dec.i32("ShareFetchResponse.acquisition_lock_timeout_ms")?,
+            acquisition_lock_timeout_ms: dec
+                .i32("ShareFetchResponse.acquisition_lock_timeout_ms")?,
             responses: dec.array(true, 18, "ShareFetchResponse.responses", |dec| {
                 ShareFetchableTopicResponse::read(dec, version)
             })?,
@@ -151,12 +159,15 @@ impl PartitionData {
         let out = Self {
             partition_index: dec.i32("ShareFetchResponse.PartitionData.partition_index")?,
             error_code: dec.i16("ShareFetchResponse.PartitionData.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "ShareFetchResponse.PartitionData.error_message")?,
+            error_message: dec
+                .nullable_string(true, "ShareFetchResponse.PartitionData.error_message")?,
             acknowledge_error_code: dec
                 .i16("ShareFetchResponse.PartitionData.acknowledge_error_code")
                 .map(ErrorCode)?,
-            acknowledge_error_message: dec
-                .nullable_string(true, "ShareFetchResponse.PartitionData.acknowledge_error_message")?,
+            acknowledge_error_message: dec.nullable_string(
+                true,
+                "ShareFetchResponse.PartitionData.acknowledge_error_message",
+            )?,
             current_leader: LeaderIdAndEpoch::read(dec, version)?,
             records: dec.bytes(true, "ShareFetchResponse.PartitionData.records")?,
             acquired_records: dec.array(

@@ -38,7 +38,8 @@ impl Message for ShareGroupCurrentMemberAssignmentValue {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
             member_epoch: dec.i32("ShareGroupCurrentMemberAssignmentValue.member_epoch")?,
-            previous_member_epoch: dec.i32("ShareGroupCurrentMemberAssignmentValue.previous_member_epoch")?,
+            previous_member_epoch: dec
+                .i32("ShareGroupCurrentMemberAssignmentValue.previous_member_epoch")?,
             state: dec.i8("ShareGroupCurrentMemberAssignmentValue.state")?,
             assigned_partitions: dec.array(
                 true,
@@ -80,7 +81,8 @@ impl TopicPartitions {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ShareGroupCurrentMemberAssignmentValue.TopicPartitions.topic_id")?,
+            topic_id: dec
+                .uuid("ShareGroupCurrentMemberAssignmentValue.TopicPartitions.topic_id")?,
             partitions: dec.array(
                 true,
                 4,

@@ -87,13 +87,24 @@ impl DescribedGroup {
             "ShareGroupDescribeResponse.DescribedGroup.error_message",
         )?;
         enc.string(&self.group_id, true, "ShareGroupDescribeResponse.DescribedGroup.group_id")?;
-        enc.string(&self.group_state, true, "ShareGroupDescribeResponse.DescribedGroup.group_state")?;
+        enc.string(
+            &self.group_state,
+            true,
+            "ShareGroupDescribeResponse.DescribedGroup.group_state",
+        )?;
         enc.i32(self.group_epoch);
         enc.i32(self.assignment_epoch);
-        enc.string(&self.assignor_name, true, "ShareGroupDescribeResponse.DescribedGroup.assignor_name")?;
-        enc.array(&self.members, true, "ShareGroupDescribeResponse.DescribedGroup.members", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.string(
+            &self.assignor_name,
+            true,
+            "ShareGroupDescribeResponse.DescribedGroup.assignor_name",
+        )?;
+        enc.array(
+            &self.members,
+            true,
+            "ShareGroupDescribeResponse.DescribedGroup.members",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.i32(self.authorized_operations);
         enc.unsigned_varint(0);
         Ok(())
@@ -101,17 +112,25 @@ impl DescribedGroup {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            error_code: dec.i16("ShareGroupDescribeResponse.DescribedGroup.error_code").map(ErrorCode)?,
+            error_code: dec
+                .i16("ShareGroupDescribeResponse.DescribedGroup.error_code")
+                .map(ErrorCode)?,
             error_message: dec
                 .nullable_string(true, "ShareGroupDescribeResponse.DescribedGroup.error_message")?,
             group_id: dec.string(true, "ShareGroupDescribeResponse.DescribedGroup.group_id")?,
-            group_state: dec.string(true, "ShareGroupDescribeResponse.DescribedGroup.group_state")?,
+            group_state: dec
+                .string(true, "ShareGroupDescribeResponse.DescribedGroup.group_state")?,
             group_epoch: dec.i32("ShareGroupDescribeResponse.DescribedGroup.group_epoch")?,
-            assignment_epoch: dec.i32("ShareGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
-            assignor_name: dec.string(true, "ShareGroupDescribeResponse.DescribedGroup.assignor_name")?,
-            members: dec.array(true, 12, "ShareGroupDescribeResponse.DescribedGroup.members", |dec| {
-                Member::read(dec, version)
-            })?,
+            assignment_epoch: dec
+                .i32("ShareGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
+            assignor_name: dec
+                .string(true, "ShareGroupDescribeResponse.DescribedGroup.assignor_name")?,
+            members: dec.array(
+                true,
+                12,
+                "ShareGroupDescribeResponse.DescribedGroup.members",
+                |dec| Member::read(dec, version),
+            )?,
             authorized_operations: dec
                 .i32("ShareGroupDescribeResponse.DescribedGroup.authorized_operations")?,
         };
@@ -143,7 +162,11 @@ pub struct Member {
 impl Member {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         enc.string(&self.member_id, true, "ShareGroupDescribeResponse.Member.member_id")?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "ShareGroupDescribeResponse.Member.rack_id")?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "ShareGroupDescribeResponse.Member.rack_id",
+        )?;
         enc.i32(self.member_epoch);
         enc.string(&self.client_id, true, "ShareGroupDescribeResponse.Member.client_id")?;
         enc.string(&self.client_host, true, "ShareGroupDescribeResponse.Member.client_host")?;
@@ -151,7 +174,9 @@ impl Member {
             &self.subscribed_topic_names,
             true,
             "ShareGroupDescribeResponse.Member.subscribed_topic_names",
-            |enc, value| enc.string(value, true, "ShareGroupDescribeResponse.Member.subscribed_topic_names"),
+            |enc, value| {
+                enc.string(value, true, "ShareGroupDescribeResponse.Member.subscribed_topic_names")
+            },
         )?;
         self.assignment.write(enc, version)?;
         enc.unsigned_varint(0);
@@ -193,7 +218,11 @@ pub struct TopicPartitions {
 impl TopicPartitions {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.string(&self.topic_name, true, "ShareGroupDescribeResponse.TopicPartitions.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            true,
+            "ShareGroupDescribeResponse.TopicPartitions.topic_name",
+        )?;
         enc.array(
             &self.partitions,
             true,
@@ -210,7 +239,8 @@ impl TopicPartitions {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ShareGroupDescribeResponse.TopicPartitions.topic_id")?,
-            topic_name: dec.string(true, "ShareGroupDescribeResponse.TopicPartitions.topic_name")?,
+            topic_name: dec
+                .string(true, "ShareGroupDescribeResponse.TopicPartitions.topic_name")?,
             partitions: dec.array(
                 true,
                 4,

@@ -31,7 +31,9 @@ impl Message for ShareGroupHeartbeatRequest {
             self.subscribed_topic_names.as_deref(),
             true,
             "ShareGroupHeartbeatRequest.subscribed_topic_names",
-            |enc, value| enc.string(value, true, "ShareGroupHeartbeatRequest.subscribed_topic_names"),
+            |enc, value| {
+                enc.string(value, true, "ShareGroupHeartbeatRequest.subscribed_topic_names")
+            },
         )?;
         enc.unsigned_varint(0);
         Ok(())

@@ -34,7 +34,11 @@ impl Message for ShareGroupHeartbeatResponse {
             true,
             "ShareGroupHeartbeatResponse.error_message",
         )?;
-        enc.nullable_string(self.member_id.as_deref(), true, "ShareGroupHeartbeatResponse.member_id")?;
+        enc.nullable_string(
+            self.member_id.as_deref(),
+            true,
+            "ShareGroupHeartbeatResponse.member_id",
+        )?;
         enc.i32(self.member_epoch);
         enc.i32(self.heartbeat_interval_ms);
         match &self.assignment {
@@ -53,7 +57,8 @@ impl Message for ShareGroupHeartbeatResponse {
         let out = Self {
             throttle_time_ms: dec.i32("ShareGroupHeartbeatResponse.throttle_time_ms")?,
             error_code: dec.i16("ShareGroupHeartbeatResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "ShareGroupHeartbeatResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "ShareGroupHeartbeatResponse.error_message")?,
             member_id: dec.nullable_string(true, "ShareGroupHeartbeatResponse.member_id")?,
             member_epoch: dec.i32("ShareGroupHeartbeatResponse.member_epoch")?,
             heartbeat_interval_ms: dec.i32("ShareGroupHeartbeatResponse.heartbeat_interval_ms")?,

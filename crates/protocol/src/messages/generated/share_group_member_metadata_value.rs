@@ -32,14 +32,20 @@ impl Message for ShareGroupMemberMetadataValue {
 
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "ShareGroupMemberMetadataValue.rack_id")?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "ShareGroupMemberMetadataValue.rack_id",
+        )?;
         enc.string(&self.client_id, true, "ShareGroupMemberMetadataValue.client_id")?;
         enc.string(&self.client_host, true, "ShareGroupMemberMetadataValue.client_host")?;
         enc.array(
             &self.subscribed_topic_names,
             true,
             "ShareGroupMemberMetadataValue.subscribed_topic_names",
-            |enc, value| enc.string(value, true, "ShareGroupMemberMetadataValue.subscribed_topic_names"),
+            |enc, value| {
+                enc.string(value, true, "ShareGroupMemberMetadataValue.subscribed_topic_names")
+            },
         )?;
         enc.unsigned_varint(0);
         Ok(())

@@ -103,14 +103,19 @@ impl TopicPartitionsInfo {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            topic_id: dec.uuid("ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.topic_id")?,
-            topic_name: dec
-                .string(true, "ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.topic_name")?,
+            topic_id: dec
+                .uuid("ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.topic_id")?,
+            topic_name: dec.string(
+                true,
+                "ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.topic_name",
+            )?,
             partitions: dec.array(
                 true,
                 4,
                 "ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.partitions",
-                |dec| dec.i32("ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.partitions"),
+                |dec| {
+                    dec.i32("ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo.partitions")
+                },
             )?,
         };
         dec.skip_tagged_fields("ShareGroupStatePartitionMetadataValue.TopicPartitionsInfo")?;
@@ -131,7 +136,11 @@ pub struct TopicInfo {
 impl TopicInfo {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
         enc.uuid(self.topic_id);
-        enc.string(&self.topic_name, true, "ShareGroupStatePartitionMetadataValue.TopicInfo.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            true,
+            "ShareGroupStatePartitionMetadataValue.TopicInfo.topic_name",
+        )?;
         enc.unsigned_varint(0);
         Ok(())
     }
@@ -139,7 +148,8 @@ impl TopicInfo {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             topic_id: dec.uuid("ShareGroupStatePartitionMetadataValue.TopicInfo.topic_id")?,
-            topic_name: dec.string(true, "ShareGroupStatePartitionMetadataValue.TopicInfo.topic_name")?,
+            topic_name: dec
+                .string(true, "ShareGroupStatePartitionMetadataValue.TopicInfo.topic_name")?,
         };
         dec.skip_tagged_fields("ShareGroupStatePartitionMetadataValue.TopicInfo")?;
 

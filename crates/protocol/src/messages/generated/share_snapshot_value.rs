@@ -73,13 +73,15 @@ impl Message for ShareSnapshotValue {
             delivery_complete_count: -1,
             create_timestamp: dec.i64("ShareSnapshotValue.create_timestamp")?,
             write_timestamp: dec.i64("ShareSnapshotValue.write_timestamp")?,
-            state_batches: dec
-                .array(true, 20, "ShareSnapshotValue.state_batches", |dec| StateBatch::read(dec, version))?,
+            state_batches: dec.array(true, 20, "ShareSnapshotValue.state_batches", |dec| {
+                StateBatch::read(dec, version)
+            })?,
         };
         dec.tagged_fields("ShareSnapshotValue", |tag, dec| {
             match tag {
                 0 => {
-                    out.delivery_complete_count = dec.i32("ShareSnapshotValue.delivery_complete_count")?;
+                    out.delivery_complete_count =
+                        dec.i32("ShareSnapshotValue.delivery_complete_count")?;
                 }
                 _ => return Ok(false),
             }

@@ -58,13 +58,15 @@ impl Message for ShareUpdateValue {
             leader_epoch: dec.i32("ShareUpdateValue.leader_epoch")?,
             start_offset: dec.i64("ShareUpdateValue.start_offset")?,
             delivery_complete_count: -1,
-            state_batches: dec
-                .array(true, 20, "ShareUpdateValue.state_batches", |dec| StateBatch::read(dec, version))?,
+            state_batches: dec.array(true, 20, "ShareUpdateValue.state_batches", |dec| {
+                StateBatch::read(dec, version)
+            })?,
         };
         dec.tagged_fields("ShareUpdateValue", |tag, dec| {
             match tag {
                 0 => {
-                    out.delivery_complete_count = dec.i32("ShareUpdateValue.delivery_complete_count")?;
+                    out.delivery_complete_count =
+                        dec.i32("ShareUpdateValue.delivery_complete_count")?;
                 }
                 _ => return Ok(false),
             }

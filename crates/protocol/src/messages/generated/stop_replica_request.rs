@@ -97,9 +97,12 @@ impl Message for StopReplicaRequest {
             });
         }
         if version >= 3 {
-            enc.array(&self.topic_states, flexible, "StopReplicaRequest.topic_states", |enc, value| {
-                value.write(enc, version)
-            })?;
+            enc.array(
+                &self.topic_states,
+                flexible,
+                "StopReplicaRequest.topic_states",
+                |enc, value| value.write(enc, version),
+            )?;
         } else if !self.topic_states.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "StopReplicaRequest",
@@ -130,7 +133,11 @@ impl Message for StopReplicaRequest {
                 false
             },
             controller_epoch: dec.i32("StopReplicaRequest.controller_epoch")?,
-            broker_epoch: if version >= 1 { dec.i64("StopReplicaRequest.broker_epoch")? } else { -1 },
+            broker_epoch: if version >= 1 {
+                dec.i64("StopReplicaRequest.broker_epoch")?
+            } else {
+                -1
+            },
             delete_partitions: if version <= 2 {
                 dec.bool("StopReplicaRequest.delete_partitions")?
             } else {
@@ -190,15 +197,21 @@ pub struct StopReplicaPartitionV0 {
 
 impl StopReplicaPartitionV0 {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.topic_name, false, "StopReplicaRequest.StopReplicaPartitionV0.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            false,
+            "StopReplicaRequest.StopReplicaPartitionV0.topic_name",
+        )?;
         enc.i32(self.partition_index);
         Ok(())
     }
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
-            topic_name: dec.string(false, "StopReplicaRequest.StopReplicaPartitionV0.topic_name")?,
-            partition_index: dec.i32("StopReplicaRequest.StopReplicaPartitionV0.partition_index")?,
+            topic_name: dec
+                .string(false, "StopReplicaRequest.StopReplicaPartitionV0.topic_name")?,
+            partition_index: dec
+                .i32("StopReplicaRequest.StopReplicaPartitionV0.partition_index")?,
         })
     }
 }
@@ -315,9 +328,11 @@ impl StopReplicaPartitionState {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            partition_index: dec.i32("StopReplicaRequest.StopReplicaPartitionState.partition_index")?,
+            partition_index: dec
+                .i32("StopReplicaRequest.StopReplicaPartitionState.partition_index")?,
             leader_epoch: dec.i32("StopReplicaRequest.StopReplicaPartitionState.leader_epoch")?,
-            delete_partition: dec.bool("StopReplicaRequest.StopReplicaPartitionState.delete_partition")?,
+            delete_partition: dec
+                .bool("StopReplicaRequest.StopReplicaPartitionState.delete_partition")?,
         };
         dec.skip_tagged_fields("StopReplicaRequest.StopReplicaPartitionState")?;
 

@@ -19,9 +19,12 @@ impl Message for StopReplicaResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         let flexible = version >= 2;
         enc.i16(self.error_code.0);
-        enc.array(&self.partition_errors, flexible, "StopReplicaResponse.partition_errors", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.partition_errors,
+            flexible,
+            "StopReplicaResponse.partition_errors",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -33,9 +36,12 @@ impl Message for StopReplicaResponse {
         let flexible = version >= 2;
         let out = Self {
             error_code: dec.i16("StopReplicaResponse.error_code").map(ErrorCode)?,
-            partition_errors: dec.array(flexible, 8, "StopReplicaResponse.partition_errors", |dec| {
-                StopReplicaPartitionError::read(dec, version)
-            })?,
+            partition_errors: dec.array(
+                flexible,
+                8,
+                "StopReplicaResponse.partition_errors",
+                |dec| StopReplicaPartitionError::read(dec, version),
+            )?,
         };
         if flexible {
             dec.skip_tagged_fields("StopReplicaResponse")?;
@@ -58,7 +64,11 @@ pub struct StopReplicaPartitionError {
 impl StopReplicaPartitionError {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 2;
-        enc.string(&self.topic_name, flexible, "StopReplicaResponse.StopReplicaPartitionError.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            flexible,
+            "StopReplicaResponse.StopReplicaPartitionError.topic_name",
+        )?;
         enc.i32(self.partition_index);
         enc.i16(self.error_code.0);
         if flexible {
@@ -70,9 +80,13 @@ impl StopReplicaPartitionError {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 2;
         let out = Self {
-            topic_name: dec.string(flexible, "StopReplicaResponse.StopReplicaPartitionError.topic_name")?,
-            partition_index: dec.i32("StopReplicaResponse.StopReplicaPartitionError.partition_index")?,
-            error_code: dec.i16("StopReplicaResponse.StopReplicaPartitionError.error_code").map(ErrorCode)?,
+            topic_name: dec
+                .string(flexible, "StopReplicaResponse.StopReplicaPartitionError.topic_name")?,
+            partition_index: dec
+                .i32("StopReplicaResponse.StopReplicaPartitionError.partition_index")?,
+            error_code: dec
+                .i16("StopReplicaResponse.StopReplicaPartitionError.error_code")
+                .map(ErrorCode)?,
         };
         if flexible {
             dec.skip_tagged_fields("StopReplicaResponse.StopReplicaPartitionError")?;

@@ -96,7 +96,11 @@ impl DescribedGroup {
             "StreamsGroupDescribeResponse.DescribedGroup.error_message",
         )?;
         enc.string(&self.group_id, true, "StreamsGroupDescribeResponse.DescribedGroup.group_id")?;
-        enc.string(&self.group_state, true, "StreamsGroupDescribeResponse.DescribedGroup.group_state")?;
+        enc.string(
+            &self.group_state,
+            true,
+            "StreamsGroupDescribeResponse.DescribedGroup.group_state",
+        )?;
         enc.i32(self.group_epoch);
         enc.i32(self.assignment_epoch);
         match &self.topology {
@@ -150,21 +154,30 @@ impl DescribedGroup {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            error_code: dec.i16("StreamsGroupDescribeResponse.DescribedGroup.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "StreamsGroupDescribeResponse.DescribedGroup.error_message")?,
+            error_code: dec
+                .i16("StreamsGroupDescribeResponse.DescribedGroup.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "StreamsGroupDescribeResponse.DescribedGroup.error_message",
+            )?,
             group_id: dec.string(true, "StreamsGroupDescribeResponse.DescribedGroup.group_id")?,
-            group_state: dec.string(true, "StreamsGroupDescribeResponse.DescribedGroup.group_state")?,
+            group_state: dec
+                .string(true, "StreamsGroupDescribeResponse.DescribedGroup.group_state")?,
             group_epoch: dec.i32("StreamsGroupDescribeResponse.DescribedGroup.group_epoch")?,
-            assignment_epoch: dec.i32("StreamsGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
+            assignment_epoch: dec
+                .i32("StreamsGroupDescribeResponse.DescribedGroup.assignment_epoch")?,
             topology: if dec.i8("StreamsGroupDescribeResponse.DescribedGroup.topology")? < 0 {
                 None
             } else {
                 Some(Topology::read(dec, version)?)
             },
-            members: dec.array(true, 28, "StreamsGroupDescribeResponse.DescribedGroup.members", |dec| {
-                Member::read(dec, version)
-            })?,
+            members: dec.array(
+                true,
+                28,
+                "StreamsGroupDescribeResponse.DescribedGroup.members",
+                |dec| Member::read(dec, version),
+            )?,
             authorized_operations: dec
                 .i32("StreamsGroupDescribeResponse.DescribedGroup.authorized_operations")?,
             topology_description: if version == 1 {
@@ -182,7 +195,10 @@ impl DescribedGroup {
                 0
             },
             assignor_name: if version == 1 {
-                dec.nullable_string(true, "StreamsGroupDescribeResponse.DescribedGroup.assignor_name")?
+                dec.nullable_string(
+                    true,
+                    "StreamsGroupDescribeResponse.DescribedGroup.assignor_name",
+                )?
             } else {
                 None
             },
@@ -248,19 +264,29 @@ pub struct Subtopology {
 
 impl Subtopology {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.subtopology_id, true, "StreamsGroupDescribeResponse.Subtopology.subtopology_id")?;
+        enc.string(
+            &self.subtopology_id,
+            true,
+            "StreamsGroupDescribeResponse.Subtopology.subtopology_id",
+        )?;
         enc.array(
             &self.source_topics,
             true,
             "StreamsGroupDescribeResponse.Subtopology.source_topics",
-            |enc, value| enc.string(value, true, "StreamsGroupDescribeResponse.Subtopology.source_topics"),
+            |enc, value| {
+                enc.string(value, true, "StreamsGroupDescribeResponse.Subtopology.source_topics")
+            },
         )?;
         enc.array(
             &self.repartition_sink_topics,
             true,
             "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics",
             |enc, value| {
-                enc.string(value, true, "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics")
+                enc.string(
+                    value,
+                    true,
+                    "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics",
+                )
             },
         )?;
         enc.array(
@@ -281,7 +307,8 @@ impl Subtopology {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            subtopology_id: dec.string(true, "StreamsGroupDescribeResponse.Subtopology.subtopology_id")?,
+            subtopology_id: dec
+                .string(true, "StreamsGroupDescribeResponse.Subtopology.subtopology_id")?,
             source_topics: dec.array(
                 true,
                 1,
@@ -292,7 +319,12 @@ impl Subtopology {
                 true,
                 1,
                 "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics",
-                |dec| dec.string(true, "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics"),
+                |dec| {
+                    dec.string(
+                        true,
+                        "StreamsGroupDescribeResponse.Subtopology.repartition_sink_topics",
+                    )
+                },
             )?,
             state_changelog_topics: dec.array(
                 true,
@@ -357,7 +389,11 @@ impl Member {
             true,
             "StreamsGroupDescribeResponse.Member.instance_id",
         )?;
-        enc.nullable_string(self.rack_id.as_deref(), true, "StreamsGroupDescribeResponse.Member.rack_id")?;
+        enc.nullable_string(
+            self.rack_id.as_deref(),
+            true,
+            "StreamsGroupDescribeResponse.Member.rack_id",
+        )?;
         enc.string(&self.client_id, true, "StreamsGroupDescribeResponse.Member.client_id")?;
         enc.string(&self.client_host, true, "StreamsGroupDescribeResponse.Member.client_host")?;
         enc.i32(self.topology_epoch);
@@ -398,7 +434,8 @@ impl Member {
         let out = Self {
             member_id: dec.string(true, "StreamsGroupDescribeResponse.Member.member_id")?,
             member_epoch: dec.i32("StreamsGroupDescribeResponse.Member.member_epoch")?,
-            instance_id: dec.nullable_string(true, "StreamsGroupDescribeResponse.Member.instance_id")?,
+            instance_id: dec
+                .nullable_string(true, "StreamsGroupDescribeResponse.Member.instance_id")?,
             rack_id: dec.nullable_string(true, "StreamsGroupDescribeResponse.Member.rack_id")?,
             client_id: dec.string(true, "StreamsGroupDescribeResponse.Member.client_id")?,
             client_host: dec.string(true, "StreamsGroupDescribeResponse.Member.client_host")?,
@@ -409,12 +446,18 @@ impl Member {
             } else {
                 Some(Endpoint::read(dec, version)?)
             },
-            client_tags: dec.array(true, 3, "StreamsGroupDescribeResponse.Member.client_tags", |dec| {
-                KeyValue::read(dec, version)
-            })?,
-            task_offsets: dec.array(true, 14, "StreamsGroupDescribeResponse.Member.task_offsets", |dec| {
-                TaskOffset::read(dec, version)
-            })?,
+            client_tags: dec.array(
+                true,
+                3,
+                "StreamsGroupDescribeResponse.Member.client_tags",
+                |dec| KeyValue::read(dec, version),
+            )?,
+            task_offsets: dec.array(
+                true,
+                14,
+                "StreamsGroupDescribeResponse.Member.task_offsets",
+                |dec| TaskOffset::read(dec, version),
+            )?,
             task_end_offsets: dec.array(
                 true,
                 14,
@@ -472,7 +515,11 @@ pub struct TaskOffset {
 
 impl TaskOffset {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.subtopology_id, true, "StreamsGroupDescribeResponse.TaskOffset.subtopology_id")?;
+        enc.string(
+            &self.subtopology_id,
+            true,
+            "StreamsGroupDescribeResponse.TaskOffset.subtopology_id",
+        )?;
         enc.i32(self.partition);
         enc.i64(self.offset);
         enc.unsigned_varint(0);
@@ -481,7 +528,8 @@ impl TaskOffset {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            subtopology_id: dec.string(true, "StreamsGroupDescribeResponse.TaskOffset.subtopology_id")?,
+            subtopology_id: dec
+                .string(true, "StreamsGroupDescribeResponse.TaskOffset.subtopology_id")?,
             partition: dec.i32("StreamsGroupDescribeResponse.TaskOffset.partition")?,
             offset: dec.i64("StreamsGroupDescribeResponse.TaskOffset.offset")?,
         };
@@ -564,7 +612,11 @@ pub struct TaskIds {
 
 impl TaskIds {
     fn write(&self, enc: &mut Encoder, _version: i16) -> Result<(), EncodeError> {
-        enc.string(&self.subtopology_id, true, "StreamsGroupDescribeResponse.TaskIds.subtopology_id")?;
+        enc.string(
+            &self.subtopology_id,
+            true,
+            "StreamsGroupDescribeResponse.TaskIds.subtopology_id",
+        )?;
         enc.array(
             &self.partitions,
             true,
@@ -580,10 +632,14 @@ impl TaskIds {
 
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            subtopology_id: dec.string(true, "StreamsGroupDescribeResponse.TaskIds.subtopology_id")?,
-            partitions: dec.array(true, 4, "StreamsGroupDescribeResponse.TaskIds.partitions", |dec| {
-                dec.i32("StreamsGroupDescribeResponse.TaskIds.partitions")
-            })?,
+            subtopology_id: dec
+                .string(true, "StreamsGroupDescribeResponse.TaskIds.subtopology_id")?,
+            partitions: dec.array(
+                true,
+                4,
+                "StreamsGroupDescribeResponse.TaskIds.partitions",
+                |dec| dec.i32("StreamsGroupDescribeResponse.TaskIds.partitions"),
+            )?,
         };
         dec.skip_tagged_fields("StreamsGroupDescribeResponse.TaskIds")?;
 
@@ -651,7 +707,8 @@ impl TopicInfo {
         let out = Self {
             name: dec.string(true, "StreamsGroupDescribeResponse.TopicInfo.name")?,
             partitions: dec.i32("StreamsGroupDescribeResponse.TopicInfo.partitions")?,
-            replication_factor: dec.i16("StreamsGroupDescribeResponse.TopicInfo.replication_factor")?,
+            replication_factor: dec
+                .i16("StreamsGroupDescribeResponse.TopicInfo.replication_factor")?,
             topic_configs: dec.array(
                 true,
                 3,
@@ -741,8 +798,10 @@ impl TopologyDescriptionSubtopology {
 
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
-            subtopology_id: dec
-                .string(true, "StreamsGroupDescribeResponse.TopologyDescriptionSubtopology.subtopology_id")?,
+            subtopology_id: dec.string(
+                true,
+                "StreamsGroupDescribeResponse.TopologyDescriptionSubtopology.subtopology_id",
+            )?,
             nodes: dec.array(
                 true,
                 7,
@@ -782,7 +841,11 @@ impl TopologyDescriptionNode {
             true,
             "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics",
             |enc, value| {
-                enc.string(value, true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics")
+                enc.string(
+                    value,
+                    true,
+                    "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics",
+                )
             },
         )?;
         enc.nullable_string(
@@ -795,7 +858,11 @@ impl TopologyDescriptionNode {
             true,
             "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores",
             |enc, value| {
-                enc.string(value, true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores")
+                enc.string(
+                    value,
+                    true,
+                    "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores",
+                )
             },
         )?;
         enc.array(
@@ -803,7 +870,11 @@ impl TopologyDescriptionNode {
             true,
             "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors",
             |enc, value| {
-                enc.string(value, true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors")
+                enc.string(
+                    value,
+                    true,
+                    "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors",
+                )
             },
         )?;
         enc.unsigned_varint(0);
@@ -818,21 +889,35 @@ impl TopologyDescriptionNode {
                 true,
                 1,
                 "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics",
-                |dec| dec.string(true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics"),
+                |dec| {
+                    dec.string(
+                        true,
+                        "StreamsGroupDescribeResponse.TopologyDescriptionNode.source_topics",
+                    )
+                },
             )?,
-            sink_topic: dec
-                .nullable_string(true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.sink_topic")?,
+            sink_topic: dec.nullable_string(
+                true,
+                "StreamsGroupDescribeResponse.TopologyDescriptionNode.sink_topic",
+            )?,
             stores: dec.array(
                 true,
                 1,
                 "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores",
-                |dec| dec.string(true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores"),
+                |dec| {
+                    dec.string(true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.stores")
+                },
             )?,
             successors: dec.array(
                 true,
                 1,
                 "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors",
-                |dec| dec.string(true, "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors"),
+                |dec| {
+                    dec.string(
+                        true,
+                        "StreamsGroupDescribeResponse.TopologyDescriptionNode.successors",
+                    )
+                },
             )?,
         };
         dec.skip_tagged_fields("StreamsGroupDescribeResponse.TopologyDescriptionNode")?;

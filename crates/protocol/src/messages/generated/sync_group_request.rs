@@ -47,10 +47,18 @@ impl Message for SyncGroupRequest {
             });
         }
         if version == 5 {
-            enc.nullable_string(self.protocol_type.as_deref(), flexible, "SyncGroupRequest.protocol_type")?;
+            enc.nullable_string(
+                self.protocol_type.as_deref(),
+                flexible,
+                "SyncGroupRequest.protocol_type",
+            )?;
         }
         if version == 5 {
-            enc.nullable_string(self.protocol_name.as_deref(), flexible, "SyncGroupRequest.protocol_name")?;
+            enc.nullable_string(
+                self.protocol_name.as_deref(),
+                flexible,
+                "SyncGroupRequest.protocol_name",
+            )?;
         }
         enc.array(&self.assignments, flexible, "SyncGroupRequest.assignments", |enc, value| {
             value.write(enc, version)
@@ -111,8 +119,16 @@ pub struct SyncGroupRequestAssignment {
 impl SyncGroupRequestAssignment {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 4;
-        enc.string(&self.member_id, flexible, "SyncGroupRequest.SyncGroupRequestAssignment.member_id")?;
-        enc.bytes(&self.assignment, flexible, "SyncGroupRequest.SyncGroupRequestAssignment.assignment")?;
+        enc.string(
+            &self.member_id,
+            flexible,
+            "SyncGroupRequest.SyncGroupRequestAssignment.member_id",
+        )?;
+        enc.bytes(
+            &self.assignment,
+            flexible,
+            "SyncGroupRequest.SyncGroupRequestAssignment.assignment",
+        )?;
         if flexible {
             enc.unsigned_varint(0);
         }
@@ -122,8 +138,10 @@ impl SyncGroupRequestAssignment {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 4;
         let out = Self {
-            member_id: dec.string(flexible, "SyncGroupRequest.SyncGroupRequestAssignment.member_id")?,
-            assignment: dec.bytes(flexible, "SyncGroupRequest.SyncGroupRequestAssignment.assignment")?,
+            member_id: dec
+                .string(flexible, "SyncGroupRequest.SyncGroupRequestAssignment.member_id")?,
+            assignment: dec
+                .bytes(flexible, "SyncGroupRequest.SyncGroupRequestAssignment.assignment")?,
         };
         if flexible {
             dec.skip_tagged_fields("SyncGroupRequest.SyncGroupRequestAssignment")?;

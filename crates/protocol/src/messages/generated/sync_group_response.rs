@@ -31,10 +31,18 @@ impl Message for SyncGroupResponse {
         }
         enc.i16(self.error_code.0);
         if version == 5 {
-            enc.nullable_string(self.protocol_type.as_deref(), flexible, "SyncGroupResponse.protocol_type")?;
+            enc.nullable_string(
+                self.protocol_type.as_deref(),
+                flexible,
+                "SyncGroupResponse.protocol_type",
+            )?;
         }
         if version == 5 {
-            enc.nullable_string(self.protocol_name.as_deref(), flexible, "SyncGroupResponse.protocol_name")?;
+            enc.nullable_string(
+                self.protocol_name.as_deref(),
+                flexible,
+                "SyncGroupResponse.protocol_name",
+            )?;
         }
         enc.bytes(&self.assignment, flexible, "SyncGroupResponse.assignment")?;
         if flexible {
@@ -47,7 +55,11 @@ impl Message for SyncGroupResponse {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let flexible = version >= 4;
         let out = Self {
-            throttle_time_ms: if version >= 1 { dec.i32("SyncGroupResponse.throttle_time_ms")? } else { 0 },
+            throttle_time_ms: if version >= 1 {
+                dec.i32("SyncGroupResponse.throttle_time_ms")?
+            } else {
+                0
+            },
             error_code: dec.i16("SyncGroupResponse.error_code").map(ErrorCode)?,
             protocol_type: if version == 5 {
                 dec.nullable_string(flexible, "SyncGroupResponse.protocol_type")?

@@ -148,14 +148,16 @@ impl Message for TransactionLogValue {
             )?,
             transaction_last_update_timestamp_ms: dec
                 .i64("TransactionLogValue.transaction_last_update_timestamp_ms")?,
-            transaction_start_timestamp_ms: dec.i64("TransactionLogValue.transaction_start_timestamp_ms")?,
+            transaction_start_timestamp_ms: dec
+                .i64("TransactionLogValue.transaction_start_timestamp_ms")?,
             client_transaction_version: 0,
         };
         if flexible {
             dec.tagged_fields("TransactionLogValue", |tag, dec| {
                 match tag {
                     0 => {
-                        out.previous_producer_id = dec.i64("TransactionLogValue.previous_producer_id")?;
+                        out.previous_producer_id =
+                            dec.i64("TransactionLogValue.previous_producer_id")?;
                     }
                     1 => {
                         out.next_producer_id = dec.i64("TransactionLogValue.next_producer_id")?;
@@ -165,7 +167,8 @@ impl Message for TransactionLogValue {
                             dec.i16("TransactionLogValue.client_transaction_version")?;
                     }
                     3 => {
-                        out.next_producer_epoch = dec.i16("TransactionLogValue.next_producer_epoch")?;
+                        out.next_producer_epoch =
+                            dec.i16("TransactionLogValue.next_producer_epoch")?;
                     }
                     _ => return Ok(false),
                 }

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `TxnOffsetCommitRequest` (API key 28), versions 0-6.
 #[derive(Debug, Clone, PartialEq)]
@@ -143,7 +145,11 @@ impl TxnOffsetCommitRequestTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 3;
         if version <= 5 {
-            enc.string(&self.name, flexible, "TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic.name")?;
+            enc.string(
+                &self.name,
+                flexible,
+                "TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic.name",
+            )?;
         }
         if version == 6 {
             enc.uuid(self.topic_id);
@@ -238,7 +244,9 @@ impl TxnOffsetCommitRequestPartition {
             committed_offset: dec
                 .i64("TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition.committed_offset")?,
             committed_leader_epoch: if version >= 2 {
-                dec.i32("TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition.committed_leader_epoch")?
+                dec.i32(
+                    "TxnOffsetCommitRequest.TxnOffsetCommitRequestPartition.committed_leader_epoch",
+                )?
             } else {
                 -1
             },

@@ -59,7 +59,11 @@ impl TxnOffsetCommitResponseTopic {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 3;
         if version <= 5 {
-            enc.string(&self.name, flexible, "TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic.name")?;
+            enc.string(
+                &self.name,
+                flexible,
+                "TxnOffsetCommitResponse.TxnOffsetCommitResponseTopic.name",
+            )?;
         }
         if version == 6 {
             enc.uuid(self.topic_id);

@@ -15,7 +15,11 @@ pub struct UnregisterControllerResponse {
 
 impl Default for UnregisterControllerResponse {
     fn default() -> Self {
-        Self { throttle_time_ms: 0, error_code: ErrorCode::NONE, error_message: Some(String::new()) }
+        Self {
+            throttle_time_ms: 0,
+            error_code: ErrorCode::NONE,
+            error_message: Some(String::new()),
+        }
     }
 }
 
@@ -41,7 +45,8 @@ impl Message for UnregisterControllerResponse {
         let out = Self {
             throttle_time_ms: dec.i32("UnregisterControllerResponse.throttle_time_ms")?,
             error_code: dec.i16("UnregisterControllerResponse.error_code").map(ErrorCode)?,
-            error_message: dec.nullable_string(true, "UnregisterControllerResponse.error_message")?,
+            error_message: dec
+                .nullable_string(true, "UnregisterControllerResponse.error_message")?,
         };
         dec.skip_tagged_fields("UnregisterControllerResponse")?;
 

@@ -26,9 +26,12 @@ impl Message for UpdateFeaturesRequest {
     fn encode(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.timeout_ms);
-        enc.array(&self.feature_updates, true, "UpdateFeaturesRequest.feature_updates", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.feature_updates,
+            true,
+            "UpdateFeaturesRequest.feature_updates",
+            |enc, value| value.write(enc, version),
+        )?;
         if version >= 1 {
             enc.bool(self.validate_only);
         } else if self.validate_only {
@@ -46,9 +49,12 @@ impl Message for UpdateFeaturesRequest {
         Self::VERSIONS.check_decode(Self::NAME, version)?;
         let out = Self {
             timeout_ms: dec.i32("UpdateFeaturesRequest.timeout_ms")?,
-            feature_updates: dec.array(true, 5, "UpdateFeaturesRequest.feature_updates", |dec| {
-                FeatureUpdateKey::read(dec, version)
-            })?,
+            feature_updates: dec.array(
+                true,
+                5,
+                "UpdateFeaturesRequest.feature_updates",
+                |dec| FeatureUpdateKey::read(dec, version),
+            )?,
             validate_only: if version >= 1 {
                 dec.bool("UpdateFeaturesRequest.validate_only")?
             } else {
@@ -81,7 +87,12 @@ pub struct FeatureUpdateKey {
 
 impl Default for FeatureUpdateKey {
     fn default() -> Self {
-        Self { feature: String::new(), max_version_level: 0, allow_downgrade: false, upgrade_type: 1 }
+        Self {
+            feature: String::new(),
+            max_version_level: 0,
+            allow_downgrade: false,
+            upgrade_type: 1,
+        }
     }
 }
 
@@ -114,7 +125,8 @@ impl FeatureUpdateKey {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             feature: dec.string(true, "UpdateFeaturesRequest.FeatureUpdateKey.feature")?,
-            max_version_level: dec.i16("UpdateFeaturesRequest.FeatureUpdateKey.max_version_level")?,
+            max_version_level: dec
+                .i16("UpdateFeaturesRequest.FeatureUpdateKey.max_version_level")?,
             allow_downgrade: if version == 0 {
                 dec.bool("UpdateFeaturesRequest.FeatureUpdateKey.allow_downgrade")?
             } else {

@@ -34,7 +34,11 @@ impl Message for UpdateFeaturesResponse {
         Self::VERSIONS.check_encode(Self::NAME, version)?;
         enc.i32(self.throttle_time_ms);
         enc.i16(self.error_code.0);
-        enc.nullable_string(self.error_message.as_deref(), true, "UpdateFeaturesResponse.error_message")?;
+        enc.nullable_string(
+            self.error_message.as_deref(),
+            true,
+            "UpdateFeaturesResponse.error_message",
+        )?;
         if version <= 1 {
             enc.array(&self.results, true, "UpdateFeaturesResponse.results", |enc, value| {
                 value.write(enc, version)
@@ -77,7 +81,11 @@ pub struct UpdatableFeatureResult {
 
 impl Default for UpdatableFeatureResult {
     fn default() -> Self {
-        Self { feature: String::new(), error_code: ErrorCode::NONE, error_message: Some(String::new()) }
+        Self {
+            feature: String::new(),
+            error_code: ErrorCode::NONE,
+            error_message: Some(String::new()),
+        }
     }
 }
 
@@ -97,9 +105,13 @@ impl UpdatableFeatureResult {
     fn read(dec: &mut Decoder, _version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             feature: dec.string(true, "UpdateFeaturesResponse.UpdatableFeatureResult.feature")?,
-            error_code: dec.i16("UpdateFeaturesResponse.UpdatableFeatureResult.error_code").map(ErrorCode)?,
-            error_message: dec
-                .nullable_string(true, "UpdateFeaturesResponse.UpdatableFeatureResult.error_message")?,
+            error_code: dec
+                .i16("UpdateFeaturesResponse.UpdatableFeatureResult.error_code")
+                .map(ErrorCode)?,
+            error_message: dec.nullable_string(
+                true,
+                "UpdateFeaturesResponse.UpdatableFeatureResult.error_message",
+            )?,
         };
         dec.skip_tagged_fields("UpdateFeaturesResponse.UpdatableFeatureResult")?;
 

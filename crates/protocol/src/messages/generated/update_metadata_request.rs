@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `UpdateMetadataRequest` (API key 6), versions 0-8.
 #[derive(Debug, Clone, PartialEq)]
@@ -84,9 +86,12 @@ impl Message for UpdateMetadataRequest {
             });
         }
         if version >= 5 {
-            enc.array(&self.topic_states, flexible, "UpdateMetadataRequest.topic_states", |enc, value| {
-                value.write(enc, version)
-            })?;
+            enc.array(
+                &self.topic_states,
+                flexible,
+                "UpdateMetadataRequest.topic_states",
+                |enc, value| value.write(enc, version),
+            )?;
         } else if !self.topic_states.is_empty() {
             return Err(EncodeError::UnsupportedField {
                 message: "UpdateMetadataRequest",
@@ -94,12 +99,16 @@ impl Message for UpdateMetadataRequest {
                 version,
             });
         }
-        enc.array(&self.live_brokers, flexible, "UpdateMetadataRequest.live_brokers", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.live_brokers,
+            flexible,
+            "UpdateMetadataRequest.live_brokers",
+            |enc, value| value.write(enc, version),
+        )?;
         if flexible {
             enc.unsigned_varint(
-                u32::from(version == 8 && self.r#type != 0) + u32::from(self.control_sequence != -1),
+                u32::from(version == 8 && self.r#type != 0)
+                    + u32::from(self.control_sequence != -1),
             );
             if version == 8 && self.r#type != 0 {
                 enc.tagged_field(0, "UpdateMetadataRequest.type", |enc| {
@@ -129,11 +138,18 @@ impl Message for UpdateMetadataRequest {
             },
             r#type: 0,
             controller_epoch: dec.i32("UpdateMetadataRequest.controller_epoch")?,
-            broker_epoch: if version >= 5 { dec.i64("UpdateMetadataRequest.broker_epoch")? } else { -1 },
+            broker_epoch: if version >= 5 {
+                dec.i64("UpdateMetadataRequest.broker_epoch")?
+            } else {
+                -1
+            },
             ungrouped_partition_states: if version <= 4 {
-                dec.array(flexible, 30, "UpdateMetadataRequest.ungrouped_partition_states", |dec| {
-                    UpdateMetadataPartitionState::read(dec, version)
-                })?
+                dec.array(
+                    flexible,
+                    30,
+                    "UpdateMetadataRequest.ungrouped_partition_states",
+                    |dec| UpdateMetadataPartitionState::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
@@ -186,7 +202,11 @@ pub struct UpdateMetadataTopicState {
 impl UpdateMetadataTopicState {
     fn write(&self, enc: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         let flexible = version >= 6;
-        enc.string(&self.topic_name, flexible, "UpdateMetadataRequest.UpdateMetadataTopicState.topic_name")?;
+        enc.string(
+            &self.topic_name,
+            flexible,
+            "UpdateMetadataRequest.UpdateMetadataTopicState.topic_name",
+        )?;
         if version >= 7 {
             enc.uuid(self.topic_id);
         }
@@ -205,7 +225,8 @@ impl UpdateMetadataTopicState {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let flexible = version >= 6;
         let out = Self {
-            topic_name: dec.string(flexible, "UpdateMetadataRequest.UpdateMetadataTopicState.topic_name")?,
+            topic_name: dec
+                .string(flexible, "UpdateMetadataRequest.UpdateMetadataTopicState.topic_name")?,
             topic_id: if version >= 7 {
                 dec.uuid("UpdateMetadataRequest.UpdateMetadataTopicState.topic_id")?
             } else {
@@ -242,7 +263,13 @@ pub struct UpdateMetadataBroker {
 
 impl Default for UpdateMetadataBroker {
     fn default() -> Self {
-        Self { id: 0, v0_host: String::new(), v0_port: 0, endpoints: Vec::new(), rack: Some(String::new()) }
+        Self {
+            id: 0,
+            v0_host: String::new(),
+            v0_port: 0,
+            endpoints: Vec::new(),
+            rack: Some(String::new()),
+        }
     }
 }
 
@@ -251,7 +278,11 @@ impl UpdateMetadataBroker {
         let flexible = version >= 6;
         enc.i32(self.id);
         if version == 0 {
-            enc.string(&self.v0_host, flexible, "UpdateMetadataRequest.UpdateMetadataBroker.v0_host")?;
+            enc.string(
+                &self.v0_host,
+                flexible,
+                "UpdateMetadataRequest.UpdateMetadataBroker.v0_host",
+            )?;
         }
         if version == 0 {
             enc.i32(self.v0_port);
@@ -292,9 +323,12 @@ impl UpdateMetadataBroker {
                 0
             },
             endpoints: if version >= 1 {
-                dec.array(flexible, 8, "UpdateMetadataRequest.UpdateMetadataBroker.endpoints", |dec| {
-                    UpdateMetadataEndpoint::read(dec, version)
-                })?
+                dec.array(
+                    flexible,
+                    8,
+                    "UpdateMetadataRequest.UpdateMetadataBroker.endpoints",
+                    |dec| UpdateMetadataEndpoint::read(dec, version),
+                )?
             } else {
                 Vec::new()
             },
@@ -330,7 +364,11 @@ impl UpdateMetadataEndpoint {
         enc.i32(self.port);
         enc.string(&self.host, flexible, "UpdateMetadataRequest.UpdateMetadataEndpoint.host")?;
         if version >= 3 {
-            enc.string(&self.listener, flexible, "UpdateMetadataRequest.UpdateMetadataEndpoint.listener")?;
+            enc.string(
+                &self.listener,
+                flexible,
+                "UpdateMetadataRequest.UpdateMetadataEndpoint.listener",
+            )?;
         }
         enc.i16(self.security_protocol);
         if flexible {
@@ -349,7 +387,8 @@ impl UpdateMetadataEndpoint {
             } else {
                 String::new()
             },
-            security_protocol: dec.i16("UpdateMetadataRequest.UpdateMetadataEndpoint.security_protocol")?,
+            security_protocol: dec
+                .i16("UpdateMetadataRequest.UpdateMetadataEndpoint.security_protocol")?,
         };
         if flexible {
             dec.skip_tagged_fields("UpdateMetadataRequest.UpdateMetadataEndpoint")?;
@@ -435,18 +474,26 @@ impl UpdateMetadataPartitionState {
         let flexible = version >= 6;
         let out = Self {
             topic_name: if version <= 4 {
-                dec.string(flexible, "UpdateMetadataRequest.UpdateMetadataPartitionState.topic_name")?
+                dec.string(
+                    flexible,
+                    "UpdateMetadataRequest.UpdateMetadataPartitionState.topic_name",
+                )?
             } else {
                 String::new()
             },
-            partition_index: dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.partition_index")?,
+            partition_index: dec
+                .i32("UpdateMetadataRequest.UpdateMetadataPartitionState.partition_index")?,
             controller_epoch: dec
                 .i32("UpdateMetadataRequest.UpdateMetadataPartitionState.controller_epoch")?,
             leader: dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.leader")?,
-            leader_epoch: dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.leader_epoch")?,
-            isr: dec.array(flexible, 4, "UpdateMetadataRequest.UpdateMetadataPartitionState.isr", |dec| {
-                dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.isr")
-            })?,
+            leader_epoch: dec
+                .i32("UpdateMetadataRequest.UpdateMetadataPartitionState.leader_epoch")?,
+            isr: dec.array(
+                flexible,
+                4,
+                "UpdateMetadataRequest.UpdateMetadataPartitionState.isr",
+                |dec| dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.isr"),
+            )?,
             zk_version: dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.zk_version")?,
             replicas: dec.array(
                 flexible,
@@ -459,7 +506,11 @@ impl UpdateMetadataPartitionState {
                     flexible,
                     4,
                     "UpdateMetadataRequest.UpdateMetadataPartitionState.offline_replicas",
-                    |dec| dec.i32("UpdateMetadataRequest.UpdateMetadataPartitionState.offline_replicas"),
+                    |dec| {
+                        dec.i32(
+                            "UpdateMetadataRequest.UpdateMetadataPartitionState.offline_replicas",
+                        )
+                    },
                 )?
             } else {
                 Vec::new()

@@ -1,6 +1,8 @@
 // Written by `cargo xtask codegen` from the message schemas of Apache Kafka; do not edit.
 
-use crate::{ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange};
+use crate::{
+    ApiKey, DecodeError, Decoder, EncodeError, Encoder, Message, Request, Uuid, VersionRange,
+};
 
 /// `WriteShareGroupStateRequest` (API key 85), versions 0-1.
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -62,9 +62,12 @@ impl WritableTxnMarker {
         enc.i64(self.producer_id);
         enc.i16(self.producer_epoch);
         enc.bool(self.transaction_result);
-        enc.array(&self.topics, true, "WriteTxnMarkersRequest.WritableTxnMarker.topics", |enc, value| {
-            value.write(enc, version)
-        })?;
+        enc.array(
+            &self.topics,
+            true,
+            "WriteTxnMarkersRequest.WritableTxnMarker.topics",
+            |enc, value| value.write(enc, version),
+        )?;
         enc.i32(self.coordinator_epoch);
         if version == 2 {
             enc.i8(self.transaction_version);
@@ -77,11 +80,16 @@ impl WritableTxnMarker {
         let out = Self {
             producer_id: dec.i64("WriteTxnMarkersRequest.WritableTxnMarker.producer_id")?,
             producer_epoch: dec.i16("WriteTxnMarkersRequest.WritableTxnMarker.producer_epoch")?,
-            transaction_result: dec.bool("WriteTxnMarkersRequest.WritableTxnMarker.transaction_result")?,
-            topics: dec.array(true, 3, "WriteTxnMarkersRequest.WritableTxnMarker.topics", |dec| {
-                WritableTxnMarkerTopic::read(dec, version)
-            })?,
-            coordinator_epoch: dec.i32("WriteTxnMarkersRequest.WritableTxnMarker.coordinator_epoch")?,
+            transaction_result: dec
+                .bool("WriteTxnMarkersRequest.WritableTxnMarker.transaction_result")?,
+            topics: dec.array(
+                true,
+                3,
+                "WriteTxnMarkersRequest.WritableTxnMarker.topics",
+                |dec| WritableTxnMarkerTopic::read(dec, version),
+            )?,
+            coordinator_epoch: dec
+                .i32("WriteTxnMarkersRequest.WritableTxnMarker.coordinator_epoch")?,
             transaction_version: if version == 2 {
                 dec.i8("WriteTxnMarkersRequest.WritableTxnMarker.transaction_version")?
             } else {

@@ -60,9 +60,12 @@ impl WritableTxnMarkerResult {
     fn read(dec: &mut Decoder, version: i16) -> Result<Self, DecodeError> {
         let out = Self {
             producer_id: dec.i64("WriteTxnMarkersResponse.WritableTxnMarkerResult.producer_id")?,
-            topics: dec.array(true, 3, "WriteTxnMarkersResponse.WritableTxnMarkerResult.topics", |dec| {
-                WritableTxnMarkerTopicResult::read(dec, version)
-            })?,
+            topics: dec.array(
+                true,
+                3,
+                "WriteTxnMarkersResponse.WritableTxnMarkerResult.topics",
+                |dec| WritableTxnMarkerTopicResult::read(dec, version),
+            )?,
         };
         dec.skip_tagged_fields("WriteTxnMarkersResponse.WritableTxnMarkerResult")?;
 

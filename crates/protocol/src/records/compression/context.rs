@@ -4,11 +4,12 @@ use std::thread::LocalKey;
 /// For contexts without a level: those of decompressors, and of codecs without levels.
 pub(super) const NO_LEVEL: i32 = 0;
 
-/// The tables and buffers of a codec, and their level. Each thread keeps them for its next batch, for as long as the thread lives. They are
-/// boxed because they are moved while they are used.
+/// The tables and buffers of a codec, and their level. Each thread keeps them for its next batch,
+/// for as long as the thread lives. They are boxed because they are moved while they are used.
 pub(super) type CachedContext<T> = Cell<Option<(i32, Box<T>)>>;
 
-/// Runs `work` with the context of this thread if it has this level, otherwise with a `new` context. Keeps the context for the next call.
+/// Runs `work` with the context of this thread if it has this level, otherwise with a `new`
+/// context. Keeps the context for the next call.
 pub(super) fn with_kept<T, R>(
     kept: &'static LocalKey<CachedContext<T>>,
     level: i32,

@@ -1,5 +1,6 @@
-//! gzip (RFC 1952) with flate2. This module writes and reads the header and the trailer itself, because flate2 would create a new deflate
-//! context for each stream. For small batches, that takes longer than the compression.
+//! gzip (RFC 1952) with flate2. This module writes and reads the header and the trailer itself,
+//! because flate2 would create a new deflate context for each stream. For small batches, that takes
+//! longer than the compression.
 
 use std::cell::Cell;
 
@@ -51,7 +52,11 @@ pub(super) fn compress(level: Option<i32>, input: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&(input.len() as u32).to_le_bytes());
 }
 
-pub(super) fn decompress(mut input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), RecordsError> {
+pub(super) fn decompress(
+    mut input: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), RecordsError> {
     let mut left = limit;
     with_kept(
         &DECOMPRESS,
@@ -77,7 +82,8 @@ pub(super) fn decompress(mut input: &[u8], limit: usize, out: &mut Vec<u8>) -> R
     )
 }
 
-/// Appends the decompressed data of one deflate stream, at most `left` bytes. Moves `input` to the end of the stream.
+/// Appends the decompressed data of one deflate stream, at most `left` bytes. Moves `input` to the
+/// end of the stream.
 fn decompress_member(
     inflate: &mut Decompress,
     input: &mut &[u8],
@@ -87,7 +93,8 @@ fn decompress_member(
 ) -> Result<(), RecordsError> {
     let start = out.len();
     loop {
-        // Text grows by a factor of about four. One byte above the limit shows whether the data is larger than the limit.
+        // Text grows by a factor of about four. One byte above the limit shows whether the data is
+        // larger than the limit.
         let wanted = input.len().saturating_mul(4).max(MIN_ROOM);
         out.reserve(wanted.min((left - (out.len() - start)).saturating_add(1)));
         let (read, written) = (inflate.total_in(), out.len());
@@ -180,7 +187,10 @@ mod tests {
         let mut out = Vec::new();
         decompress(&joined, 13, &mut out).unwrap();
         assert_eq!(out, b"one two three");
-        assert_eq!(decompress(&joined, 12, &mut Vec::new()), Err(RecordsError::InflatesPast { limit: 12 }));
+        assert_eq!(
+            decompress(&joined, 12, &mut Vec::new()),
+            Err(RecordsError::InflatesPast { limit: 12 })
+        );
     }
 
     #[test]
@@ -191,7 +201,10 @@ mod tests {
             let mut bad = good.clone();
             let at = bad.len() - back;
             bad[at] ^= 1;
-            assert!(matches!(decompress(&bad, 100, &mut Vec::new()), Err(RecordsError::Decompress { .. })));
+            assert!(matches!(
+                decompress(&bad, 100, &mut Vec::new()),
+                Err(RecordsError::Decompress { .. })
+            ));
         }
     }
 }

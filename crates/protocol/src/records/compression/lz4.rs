@@ -1,8 +1,9 @@
-//! The LZ4 frame format. This module reads and writes the frames, and lz4_flex the blocks. The frame reader of lz4_flex would allocate a
-//! whole block of up to 4 MiB for the smallest batch.
+//! The LZ4 frame format. This module reads and writes the frames, and lz4_flex the blocks. The
+//! frame reader of lz4_flex would allocate a whole block of up to 4 MiB for the smallest batch.
 //!
-//! Kafka writes independent blocks of 64 KiB without checksums. (KIP-57 fixed the checksum of the header.) Other clients use larger blocks,
-//! linked blocks and checksums. This module reads all of these frames, except frames that need a dictionary.
+//! Kafka writes independent blocks of 64 KiB without checksums. (KIP-57 fixed the checksum of the
+//! header.) Other clients use larger blocks, linked blocks and checksums. This module reads all of
+//! these frames, except frames that need a dictionary.
 
 use std::cell::Cell;
 
@@ -170,13 +171,18 @@ impl Lz4Frame {
             if block.len() > self.max_block {
                 return Err(failed("a block is larger than the frame allows"));
             }
-            if self.block_checksums && u32::from_le_bytes(take(input)?) != XxHash32::oneshot(0, block) {
+            if self.block_checksums
+                && u32::from_le_bytes(take(input)?) != XxHash32::oneshot(0, block)
+            {
                 return Err(failed("the checksum does not match the block"));
             }
             let before = out.len();
             if size & STORED == 0 {
-                let history =
-                    if self.independent { before } else { start.max(before.saturating_sub(WINDOW)) };
+                let history = if self.independent {
+                    before
+                } else {
+                    start.max(before.saturating_sub(WINDOW))
+                };
                 self.decompress_block(block, history, limit, *left, out)?;
             } else if block.len() > *left {
                 return Err(RecordsError::InflatesPast { limit });
@@ -186,7 +192,9 @@ impl Lz4Frame {
             *left -= out.len() - before;
         }
         let content = out.get(start..).unwrap_or_default();
-        if self.content_checksum && u32::from_le_bytes(take(input)?) != XxHash32::oneshot(0, content) {
+        if self.content_checksum
+            && u32::from_le_bytes(take(input)?) != XxHash32::oneshot(0, content)
+        {
             return Err(failed("the checksum does not match the content"));
         }
         if self.content_size.is_some_and(|size| size != content.len() as u64) {
@@ -195,7 +203,8 @@ impl Lz4Frame {
         Ok(())
     }
 
-    /// Appends the decompressed data of a block. The block can refer to the data in `out` from `history` on.
+    /// Appends the decompressed data of a block. The block can refer to the data in `out` from
+    /// `history` on.
     fn decompress_block(
         &self,
         block: &[u8],

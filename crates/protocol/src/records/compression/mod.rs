@@ -7,7 +7,8 @@
 //! | lz4 | one frame with independent blocks of 64 KiB, without a content checksum | any frame |
 //! | zstd | one frame | any number of frames |
 //!
-//! Decompression stops at the caller's limit. A claimed size that is impossible for the length of the input is an error.
+//! Decompression stops at the caller's limit. A claimed size that is impossible for the length of
+//! the input is an error.
 
 use std::str::FromStr;
 
@@ -42,9 +43,12 @@ impl Compression {
     fn validate_level(self, level: Option<i32>) -> Result<Option<i32>, RecordsError> {
         let Some(level) = level else { return Ok(self.default_level()) };
         match self.levels() {
-            Some(levels) if !levels.contains(&level) => {
-                Err(RecordsError::Level { codec: self, level, min: *levels.start(), max: *levels.end() })
-            }
+            Some(levels) if !levels.contains(&level) => Err(RecordsError::Level {
+                codec: self,
+                level,
+                min: *levels.start(),
+                max: *levels.end(),
+            }),
             Some(_) => Ok(Some(level)),
             // A level for a codec without levels is ignored, as in Kafka.
             None => Ok(None),
@@ -68,10 +72,11 @@ impl FromStr for Compression {
     }
 }
 
-/// Compresses `input` and appends the result to `out`. [`Compression::levels`] has the valid levels.
+/// Compresses `input` and appends the result to `out`. [`Compression::levels`] has the valid
+/// levels.
 ///
-/// Each thread keeps the tables of its codecs for the next call. They take a few hundred kilobytes, and a few megabytes with the highest
-/// zstd levels.
+/// Each thread keeps the tables of its codecs for the next call. They take a few hundred kilobytes,
+/// and a few megabytes with the highest zstd levels.
 ///
 /// # Errors
 /// [`RecordsError::Level`]. Zstd also fails with [`RecordsError::Compress`] for more than 1 GiB.
@@ -95,8 +100,8 @@ pub fn compress(
 /// Decompresses `input` and appends the result to `out`.
 ///
 /// # Errors
-/// [`RecordsError::InflatesPast`] for more than `limit` bytes, [`RecordsError::Decompress`] for invalid input. `out` then contains the data
-/// before the error.
+/// [`RecordsError::InflatesPast`] for more than `limit` bytes, [`RecordsError::Decompress`] for
+/// invalid input. `out` then contains the data before the error.
 pub fn decompress(
     codec: Compression,
     input: &[u8],
@@ -116,22 +121,25 @@ pub fn decompress(
     }
 }
 
-/// Turns decompressed data into the bytes that its records share. These hold at most twice their size in memory.
+/// Turns decompressed data into the bytes that its records share. These hold at most twice their
+/// size in memory.
 ///
-/// A codec that does not know the size of its output reserves room for the worst case, which is a block of 64 KiB with lz4. A record keeps
-/// the whole buffer alive, but the limits of a consumer count only the record. So 5,000 batches of 1 kB would hold over 300 MiB (behaviour
-/// consumer_94). A buffer that has merely grown by doubling is not copied, so large batches cost nothing here.
+/// A codec that does not know the size of its output reserves room for the worst case, which is a
+/// block of 64 KiB with lz4. A record keeps the whole buffer alive, but the limits of a consumer
+/// count only the record. So 5,000 batches of 1 kB would hold over 300 MiB (behaviour consumer_94).
+/// A buffer that has merely grown by doubling is not copied, so large batches cost nothing here.
 pub(super) fn into_shared(decompressed: Vec<u8>) -> Bytes {
     if decompressed.capacity() > decompressed.len().saturating_mul(2) {
-        // Unlike `shrink_to_fit`, a copy frees the large buffer in one piece with every allocator, so the next batch can reuse it.
+        // Unlike `shrink_to_fit`, a copy frees the large buffer in one piece with every allocator,
+        // so the next batch can reuse it.
         Bytes::copy_from_slice(&decompressed)
     } else {
         Bytes::from(decompressed)
     }
 }
 
-/// Like [`decompress`], for messages of format 0. Kafka wrote a wrong checksum into the headers of their lz4 frames, and ignores it when it
-/// reads them (KIP-57).
+/// Like [`decompress`], for messages of format 0. Kafka wrote a wrong checksum into the headers of
+/// their lz4 frames, and ignores it when it reads them (KIP-57).
 pub(super) fn decompress_format_0(
     codec: Compression,
     input: &[u8],

@@ -1,5 +1,6 @@
-//! Snappy in the format of snappy-java, which Kafka's clients write: a 16-byte header, then blocks of at most 32 KiB, each after its
-//! compressed length (i32, big-endian). Some clients write a single raw snappy block instead. This module reads both, like snappy-java.
+//! Snappy in the format of snappy-java, which Kafka's clients write: a 16-byte header, then blocks
+//! of at most 32 KiB, each after its compressed length (i32, big-endian). Some clients write a
+//! single raw snappy block instead. This module reads both, like snappy-java.
 
 use std::cell::Cell;
 
@@ -15,7 +16,8 @@ thread_local! {
 /// "\x82SNAPPY\0", the version, and the oldest compatible version.
 const HEADER: [u8; 16] = *b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// The first bytes of the header. If several streams were concatenated, they also appear in the middle of the input.
+/// The first bytes of the header. If several streams were concatenated, they also appear in the
+/// middle of the input.
 const MAGIC: [u8; 8] = *b"\x82SNAPPY\0";
 
 /// The block size of snappy-java.
@@ -35,14 +37,19 @@ fn compress_block(block: &[u8], encoder: &mut Encoder, out: &mut Vec<u8>) {
     let start = out.len();
     out.resize(start + 4 + max_compress_len(block.len()), 0);
     // This cannot fail: the output has space for the worst case, and the input is short.
-    let written = out.get_mut(start + 4..).map_or(0, |room| encoder.compress(block, room).unwrap_or(0));
+    let written =
+        out.get_mut(start + 4..).map_or(0, |room| encoder.compress(block, room).unwrap_or(0));
     out.truncate(start + 4 + written);
     if let Some(length) = out.get_mut(start..start + 4) {
         length.copy_from_slice(&(written as u32).to_be_bytes());
     }
 }
 
-pub(super) fn decompress(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Result<(), RecordsError> {
+pub(super) fn decompress(
+    input: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<(), RecordsError> {
     let mut left = limit;
     if !input.starts_with(&MAGIC) {
         return block(input, limit, &mut left, out);
@@ -53,18 +60,25 @@ pub(super) fn decompress(input: &[u8], limit: usize, out: &mut Vec<u8>) -> Resul
             rest = rest.get(HEADER.len()..).ok_or_else(|| failed("the header is incomplete"))?;
             continue;
         }
-        let (length, after) =
-            rest.split_first_chunk().ok_or_else(|| failed("the length of a block is incomplete"))?;
+        let (length, after) = rest
+            .split_first_chunk()
+            .ok_or_else(|| failed("the length of a block is incomplete"))?;
         let length = u32::from_be_bytes(*length) as usize;
-        let (compressed, after) =
-            after.split_at_checked(length).ok_or_else(|| failed("a block is longer than the stream"))?;
+        let (compressed, after) = after
+            .split_at_checked(length)
+            .ok_or_else(|| failed("a block is longer than the stream"))?;
         block(compressed, limit, &mut left, out)?;
         rest = after;
     }
     Ok(())
 }
 
-fn block(compressed: &[u8], limit: usize, left: &mut usize, out: &mut Vec<u8>) -> Result<(), RecordsError> {
+fn block(
+    compressed: &[u8],
+    limit: usize,
+    left: &mut usize,
+    out: &mut Vec<u8>,
+) -> Result<(), RecordsError> {
     let length = decompress_len(compressed).map_err(|error| failed(&error.to_string()))?;
     *left = left.checked_sub(length).ok_or(RecordsError::InflatesPast { limit })?;
     if length > compressed.len().saturating_mul(MAX_RATIO) {
@@ -117,8 +131,14 @@ mod tests {
         // The header has a size of 1 GiB, but there are only four bytes.
         let liar = [0x80, 0x80, 0x80, 0x80, 0x04, 0, 0, 0, 0];
         let mut out = Vec::new();
-        assert_eq!(decompress(&liar, 1 << 20, &mut out), Err(RecordsError::InflatesPast { limit: 1 << 20 }));
-        assert!(matches!(decompress(&liar, usize::MAX, &mut out), Err(RecordsError::Decompress { .. })));
+        assert_eq!(
+            decompress(&liar, 1 << 20, &mut out),
+            Err(RecordsError::InflatesPast { limit: 1 << 20 })
+        );
+        assert!(matches!(
+            decompress(&liar, usize::MAX, &mut out),
+            Err(RecordsError::Decompress { .. })
+        ));
         assert_eq!(out.capacity(), 0);
     }
 }

@@ -8,8 +8,9 @@ pub(super) use rust::{compress, decompress};
 /// The level if none is set. The C library also uses it for level 0.
 const DEFAULT_LEVEL: i32 = 3;
 
-/// After a longer input (in bytes), the compressor is not kept: its tables grow with the input, to tens of megabytes at level 22. Compared
-/// with the compression of such an input, a new compressor costs little.
+/// After a longer input (in bytes), the compressor is not kept: its tables grow with the input, to
+/// tens of megabytes at level 22. Compared with the compression of such an input, a new compressor
+/// costs little.
 const MAX_KEPT_INPUT: usize = 256 * 1024;
 
 #[cfg(not(feature = "zstd-c"))]
@@ -55,7 +56,10 @@ mod rust {
         if input.len() > MAX_KEPT_INPUT {
             COMPRESSOR.take();
         }
-        result.map_err(|error| RecordsError::Compress { codec: Compression::Zstd, reason: error.to_string() })
+        result.map_err(|error| RecordsError::Compress {
+            codec: Compression::Zstd,
+            reason: error.to_string(),
+        })
     }
 
     pub(in super::super) fn decompress(
@@ -71,20 +75,23 @@ mod rust {
         with_kept(&DECOMPRESSOR, NO_LEVEL, Decompressor::new, |decompressor| {
             while !input.is_empty() {
                 if let Some(content) = content_size(input, end - out.len())? {
-                    // Reserve everything in one step. The decoder would first reserve the content and then the slack, and the second step
-                    // would double the buffer.
+                    // Reserve everything in one step. The decoder would first reserve the content
+                    // and then the slack, and the second step would double the buffer.
                     out.reserve(content + SLACK);
                 }
-                let read = decompressor.decompress_frame(input, None, end, out).map_err(past_limit)?;
+                let read =
+                    decompressor.decompress_frame(input, None, end, out).map_err(past_limit)?;
                 input = input.get(read..).unwrap_or_default();
             }
             Ok(())
         })
     }
 
-    /// The content size in the header of the first frame of `input`, in bytes, if it is not more than `room`.
+    /// The content size in the header of the first frame of `input`, in bytes, if it is not more
+    /// than `room`.
     ///
-    /// The decoder allocates this memory before it reads a block, so a size that is impossible for the blocks of the frame is an error.
+    /// The decoder allocates this memory before it reads a block, so a size that is impossible for
+    /// the blocks of the frame is an error.
     fn content_size(input: &[u8], room: usize) -> Result<Option<usize>, RecordsError> {
         // Skippable frames have no such header. The decoder rejects invalid frames.
         let Ok(header) = FrameHeader::parse(input) else { return Ok(None) };
@@ -97,7 +104,8 @@ mod rust {
         let mut possible = 0;
         while let Some(([b0, b1, b2], rest)) = blocks.split_first_chunk() {
             possible += MAX_BLOCK;
-            // Bit 0 marks the last block, bits 1 and 2 are the type, and the other bits are the size.
+            // Bit 0 marks the last block, bits 1 and 2 are the type, and the other bits are the
+            // size.
             let block = u32::from_le_bytes([*b0, *b1, *b2, 0]);
             if block & 1 == 1 {
                 break;
@@ -137,7 +145,10 @@ mod rust {
             let mut out = b"zero ".to_vec();
             decompress(&joined, 7, &mut out).unwrap();
             assert_eq!(out, b"zero one two");
-            assert_eq!(decompress(&joined, 6, &mut Vec::new()), Err(RecordsError::InflatesPast { limit: 6 }));
+            assert_eq!(
+                decompress(&joined, 6, &mut Vec::new()),
+                Err(RecordsError::InflatesPast { limit: 6 })
+            );
         }
     }
 }
@@ -155,7 +166,8 @@ mod c {
     use super::super::{Compression, RecordsError};
     use super::{DEFAULT_LEVEL, MAX_KEPT_INPUT};
 
-    /// A larger decompressor (in bytes) is not kept: the header of a frame determines the size of its window, up to 128 MiB.
+    /// A larger decompressor (in bytes) is not kept: the header of a frame determines the size of
+    /// its window, up to 128 MiB.
     const MAX_KEPT_DECOMPRESSOR: usize = 4 * 1024 * 1024;
 
     thread_local! {
@@ -185,7 +197,9 @@ mod c {
         if input.len() > MAX_KEPT_INPUT {
             COMPRESSOR.take();
         }
-        result.map(drop).map_err(|reason| RecordsError::Compress { codec: Compression::Zstd, reason })
+        result
+            .map(drop)
+            .map_err(|reason| RecordsError::Compress { codec: Compression::Zstd, reason })
     }
 
     pub(in super::super) fn decompress(

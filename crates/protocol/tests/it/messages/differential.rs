@@ -1,4 +1,5 @@
-//! Random messages, encoded and decoded by this crate, and by the `kafka-protocol` crate in both directions.
+//! Random messages, encoded and decoded by this crate, and by the `kafka-protocol` crate in both
+//! directions.
 
 use std::fmt::Debug;
 
@@ -16,8 +17,14 @@ fn round_trip<M: Message + Fill>() {
     for version in M::VERSIONS.min..=M::VERSIONS.max {
         for seed in 0..ROUNDS {
             let message = M::fill(&mut Random::new(seed), version);
-            let bytes = encode(&message, version).unwrap_or_else(|error| panic!("{error}: {message:?}"));
-            assert_eq!(decode::<M>(&bytes, version), message, "{} version {version}, seed {seed}", M::NAME);
+            let bytes =
+                encode(&message, version).unwrap_or_else(|error| panic!("{error}: {message:?}"));
+            assert_eq!(
+                decode::<M>(&bytes, version),
+                message,
+                "{} version {version}, seed {seed}",
+                M::NAME
+            );
         }
     }
 }
@@ -37,8 +44,9 @@ where
             let bytes = encode(&message, version).unwrap();
             let case = format!("{} version {version}, seed {seed}", M::NAME);
             let mut rest = bytes.clone();
-            let theirs = T::decode(&mut rest, version)
-                .unwrap_or_else(|error| panic!("{case}: kafka-protocol cannot decode {message:?}: {error}"));
+            let theirs = T::decode(&mut rest, version).unwrap_or_else(|error| {
+                panic!("{case}: kafka-protocol cannot decode {message:?}: {error}")
+            });
             assert!(
                 rest.is_empty(),
                 "{case}: kafka-protocol did not read {} bytes of {message:?}",

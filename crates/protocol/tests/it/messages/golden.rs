@@ -1,4 +1,5 @@
-//! The messages as Kafka's own classes encode them. `tests/golden/README.md` describes how the file is created.
+//! The messages as Kafka's own classes encode them. `tests/golden/README.md` describes how the file
+//! is created.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +35,8 @@ fn samples() -> BTreeMap<&'static str, Vec<Sample>> {
 
 fn check<M: Message>(samples: &[Sample]) {
     for kind in ["default", "filled", "empty"] {
-        let mut versions: Vec<i16> = samples.iter().filter(|s| s.kind == kind).map(|s| s.version).collect();
+        let mut versions: Vec<i16> =
+            samples.iter().filter(|s| s.kind == kind).map(|s| s.version).collect();
         versions.sort_unstable();
         let expected: Vec<i16> = (M::VERSIONS.min..=M::VERSIONS.max).collect();
         assert_eq!(versions, expected, "{}: wrong versions of kind {kind}", M::NAME);
@@ -44,7 +46,12 @@ fn check<M: Message>(samples: &[Sample]) {
         let again = encode(&message, *version).unwrap();
         assert_eq!(&again, bytes, "{} version {version}, {kind}: {message:?}", M::NAME);
         if *kind == "default" {
-            assert_eq!(&encode(&M::default(), *version).unwrap(), bytes, "{} version {version}", M::NAME);
+            assert_eq!(
+                &encode(&M::default(), *version).unwrap(),
+                bytes,
+                "{} version {version}",
+                M::NAME
+            );
             assert_eq!(message, M::default(), "{} version {version}", M::NAME);
         }
     }

@@ -1,5 +1,5 @@
-//! Invalid input. Decoding must return an error or a message. It must never panic, and never allocate much more memory than the size of the
-//! input.
+//! Invalid input. Decoding must return an error or a message. It must never panic, and never
+//! allocate much more memory than the size of the input.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use milena_protocol::messages::{FetchResponse, MetadataRequest, MetadataResponse};
@@ -10,8 +10,8 @@ use super::encode;
 use super::fill::{Fill, Random};
 use crate::support::peak_during;
 
-/// The maximum memory per input byte. A decoded element needs more memory than its encoding, and a growing array exists twice while it is
-/// moved.
+/// The maximum memory per input byte. A decoded element needs more memory than its encoding, and a
+/// growing array exists twice while it is moved.
 const FACTOR: usize = 128;
 /// Additional memory: the initial size of the arrays at each level, and small allocations.
 const SLACK: usize = 64 * 1024;
@@ -21,9 +21,15 @@ fn survives<M: Message>(bytes: &Bytes, version: i16) {
     let mut dec = Decoder::new(bytes.clone());
     let (result, peak) = peak_during(|| M::decode(&mut dec, version));
     let bound = FACTOR * bytes.len() + SLACK;
-    assert!(peak <= bound, "{} version {version}: {peak} bytes of memory for {} bytes", M::NAME, bytes.len());
+    assert!(
+        peak <= bound,
+        "{} version {version}: {peak} bytes of memory for {} bytes",
+        M::NAME,
+        bytes.len()
+    );
     if let Ok(message) = result {
-        let again = encode(&message, version).unwrap_or_else(|error| panic!("{error}: {message:?}"));
+        let again =
+            encode(&message, version).unwrap_or_else(|error| panic!("{error}: {message:?}"));
         assert_eq!(super::decode::<M>(&again, version), message);
     }
 }
@@ -39,7 +45,12 @@ fn every_prefix_is_an_error<M: Message + Fill>() {
         for len in (0..bytes.len()).step_by(1 + bytes.len() / 200) {
             let mut dec = Decoder::new(bytes.slice(..len));
             let result = M::decode(&mut dec, version);
-            assert!(result.is_err(), "{} version {version}: {len} of {} bytes", M::NAME, bytes.len());
+            assert!(
+                result.is_err(),
+                "{} version {version}: {len} of {} bytes",
+                M::NAME,
+                bytes.len()
+            );
         }
     }
 }
@@ -106,7 +117,10 @@ fn field_25_array_count_alone_allocates_no_memory() {
     let mut dec = Decoder::new(bytes.freeze());
     let (result, peak) = peak_during(|| MetadataResponse::decode(&mut dec, 3));
     let field = "MetadataResponse.brokers";
-    assert_eq!(result, Err(DecodeError::TooManyElements { field, count: i32::MAX as usize, remaining: 0 }));
+    assert_eq!(
+        result,
+        Err(DecodeError::TooManyElements { field, count: i32::MAX as usize, remaining: 0 })
+    );
     assert!(peak < 1024, "{peak} bytes");
 
     // The input is long enough for half a million topics, but the first topic is invalid.
@@ -125,7 +139,8 @@ fn field_25_array_count_alone_allocates_no_memory() {
 
 #[test]
 fn memory_of_empty_elements_is_proportional_to_the_input() {
-    // Topics without a name in version 12: each one has a null id, a null name and no tagged fields.
+    // Topics without a name in version 12: each one has a null id, a null name and no tagged
+    // fields.
     let count = 200_000;
     let mut bytes = BytesMut::new();
     bytes.put_slice(&[0xc1, 0x9a, 0x0c]);
@@ -161,10 +176,14 @@ fn tagged_field_with_a_wrong_size_is_rejected() {
     bytes[response_head(&response)] = size as u8 + 1;
     bytes.put_u8(0);
     let error = FetchResponse::decode(&mut Decoder::new(bytes.freeze()), 16);
-    assert_eq!(error, Err(DecodeError::TaggedFieldSize { field: "FetchResponse", tag: 0, unread: 1 }));
+    assert_eq!(
+        error,
+        Err(DecodeError::TaggedFieldSize { field: "FetchResponse", tag: 0, unread: 1 })
+    );
 }
 
-/// The position of the size of the only tagged field: after the plain fields, the number of tagged fields and the tag.
+/// The position of the size of the only tagged field: after the plain fields, the number of tagged
+/// fields and the tag.
 fn response_head(response: &FetchResponse) -> usize {
     let plain = FetchResponse { node_endpoints: Vec::new(), ..response.clone() };
     encode(&plain, 16).unwrap().len() + 1

@@ -1,4 +1,5 @@
-//! The messages compared with Kafka's own bytes and with another implementation, and tests with invalid input.
+//! The messages compared with Kafka's own bytes and with another implementation, and tests with
+//! invalid input.
 
 mod differential;
 mod fill;

@@ -1,4 +1,5 @@
-//! Random input, and an allocator that counts for each thread, so that tests can check the memory of a decoder.
+//! Random input, and an allocator that counts for each thread, so that tests can check the memory
+//! of a decoder.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -6,7 +7,8 @@ use std::ops::Range;
 
 use proptest::prelude::*;
 
-/// Random bytes of a random length. `vec(any::<u8>(), lengths)` would build a tree for shrinking each byte, which takes most of a test's time.
+/// Random bytes of a random length. `vec(any::<u8>(), lengths)` would build a tree for shrinking
+/// each byte, which takes most of a test's time.
 pub(crate) fn random_bytes(lengths: Range<usize>) -> impl Strategy<Value = Vec<u8>> {
     lengths.prop_perturb(|length, mut random| {
         let mut bytes = vec![0; length];
@@ -25,8 +27,8 @@ struct Counting;
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-// SAFETY: all calls are passed to the system allocator unchanged. The counters are thread-local cells without a destructor, so accessing
-// them neither allocates nor fails at the end of a thread.
+// SAFETY: all calls are passed to the system allocator unchanged. The counters are thread-local
+// cells without a destructor, so accessing them neither allocates nor fails at the end of a thread.
 #[allow(unsafe_code, reason = "a counting allocator needs unsafe code")]
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
@@ -47,7 +49,8 @@ fn count(bytes: isize) {
     PEAK.set(PEAK.get().max(LIVE.get()));
 }
 
-/// Runs `action`. Returns the maximum memory in bytes that this thread had allocated during it, minus the memory before.
+/// Runs `action`. Returns the maximum memory in bytes that this thread had allocated during it,
+/// minus the memory before.
 pub(crate) fn peak_during<T>(action: impl FnOnce() -> T) -> (T, usize) {
     let before = LIVE.get();
     PEAK.set(before);

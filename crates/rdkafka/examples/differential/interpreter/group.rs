@@ -1,8 +1,9 @@
 //! [`ScriptGroup`]: the steps of the consumers `a` and `b`.
 //!
-//! A change of the membership does not wait for its rebalance, so the next calls meet a client that is in the middle of it. Only a step
-//! whose result would depend on the progress of the rebalance first *settles* the group: it polls until the members and the
-//! coordinator agree on a complete assignment.
+//! A change of the membership does not wait for its rebalance, so the next calls meet a client that
+//! is in the middle of it. Only a step whose result would depend on the progress of the rebalance
+//! first *settles* the group: it polls until the members and the coordinator agree on a complete
+//! assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use super::member::{LogEnds, ScriptMember};
 use super::wait::{Stuck, wait_for};
 use super::words::parse_number;
 
-/// The properties that apply unless the script sets them. The timer of auto-commit is off, because it would race with the steps.
+/// The properties that apply unless the script sets them. The timer of auto-commit is off, because
+/// it would race with the steps.
 const DEFAULTS: [(&str, &str); 5] = [
     ("group.id", "g"),
     ("auto.offset.reset", "earliest"),
@@ -88,7 +90,9 @@ impl<C: HookContext> ScriptGroup<C> {
             }
             ["read", ref handling @ ..] => self.read(name, handling)?,
             ["read-to-eof"] if self.has_commit_timer => self.read(name, &[])?,
-            ["read-to-eof"] if self.members[name].reports_eof => self.members[name].drain(&[], &self.ends)?,
+            ["read-to-eof"] if self.members[name].reports_eof => {
+                self.members[name].drain(&[], &self.ends)?
+            }
             ["read-to-eof"] => {}
             ["poll", partition, count, ref handling @ ..] => {
                 self.poll(name, partition, parse_number(count), handling)?;
@@ -128,8 +132,10 @@ impl<C: HookContext> ScriptGroup<C> {
         }
         if matches!(
             step,
-            ["read" | "read-to-eof" | "poll" | "failing-fetch" | "failing-commit" | "committed", ..]
-                | ["commit", "sync", ..]
+            [
+                "read" | "read-to-eof" | "poll" | "failing-fetch" | "failing-commit" | "committed",
+                ..
+            ] | ["commit", "sync", ..]
                 | ["commit", "async", _, _, ..]
         ) {
             self.report_commits();
@@ -137,9 +143,14 @@ impl<C: HookContext> ScriptGroup<C> {
         Ok(())
     }
 
-    /// A client looks up the start of a new partition in the background, and may or may not see a commit that follows the assignment.
-    /// So a step that names an offset first polls a record of that partition. Returns false if that is not possible.
-    fn pass_starts_of_named_partitions(&mut self, name: &str, step: &[&str]) -> Result<bool, Stuck> {
+    /// A client looks up the start of a new partition in the background, and may or may not see a
+    /// commit that follows the assignment. So a step that names an offset first polls a record of
+    /// that partition. Returns false if that is not possible.
+    fn pass_starts_of_named_partitions(
+        &mut self,
+        name: &str,
+        step: &[&str],
+    ) -> Result<bool, Stuck> {
         let words = match step {
             ["store" | "store-list", word, ..] => std::slice::from_ref(word),
             ["commit" | "failing-commit", _, words @ ..] => words,
@@ -155,7 +166,11 @@ impl<C: HookContext> ScriptGroup<C> {
 
     fn pass_start(&mut self, name: &str, partition: &str) -> Result<bool, Stuck> {
         let is_starting = |member: &ScriptMember<C>| {
-            member.state().assigned.get(partition).is_some_and(|progress| progress.next_offset.is_none())
+            member
+                .state()
+                .assigned
+                .get(partition)
+                .is_some_and(|progress| progress.next_offset.is_none())
         };
         if self.unsettled_changes == 0 && is_starting(&self.members[name]) {
             self.poll(name, partition, 1, &[])?;
@@ -175,18 +190,22 @@ impl<C: HookContext> ScriptGroup<C> {
         // Until the member polls, the group cannot get past the revocation.
         let is_waiting_for_poll = self.member(name).state().expects_revocation;
         match call {
-            "store" | "store-list" | "pause" | "resume" | "split" | "position" | "assignment" | "fail" => {
-                false
-            }
-            // A joining member may or may not get an assignment for its earlier subscription, which could be taken for the final one.
+            "store" | "store-list" | "pause" | "resume" | "split" | "position" | "assignment"
+            | "fail" => false,
+            // A joining member may or may not get an assignment for its earlier subscription, which
+            // could be taken for the final one.
             "subscribe" => self.has_company(name) || !is_waiting_for_poll,
             "unsubscribe" => {
-                self.has_company(name) || !is_waiting_for_poll && !self.members[name].state().owned.is_empty()
+                self.has_company(name)
+                    || !is_waiting_for_poll && !self.members[name].state().owned.is_empty()
             }
             "commit" => !is_waiting_for_poll,
-            // librdkafka postpones a second change of the subscription. A close then aborts the process, or loses the last commit.
+            // librdkafka postpones a second change of the subscription. A close then aborts the
+            // process, or loses the last commit.
             "close" => {
-                !is_waiting_for_poll || self.unsettled_changes > 1 || !self.members[name].topics.is_empty()
+                !is_waiting_for_poll
+                    || self.unsettled_changes > 1
+                    || !self.members[name].topics.is_empty()
             }
             _ => true,
         }
@@ -197,7 +216,8 @@ impl<C: HookContext> ScriptGroup<C> {
         let assigned: Vec<_> = member.state().assigned.keys().cloned().collect();
         if !assigned.is_empty() && member.state().owned.is_empty() {
             let call = if member.hooks().is_eager { "unassign" } else { "incremental-unassign" };
-            member.change_assignment(call, &assigned.iter().map(String::as_str).collect::<Vec<_>>());
+            member
+                .change_assignment(call, &assigned.iter().map(String::as_str).collect::<Vec<_>>());
             member.wait_for_commits();
         }
         member.subscribe(topics);
@@ -235,7 +255,8 @@ impl<C: HookContext> ScriptGroup<C> {
             let is_subscribed =
                 |member: &ScriptMember<C>| member.topics.contains(topic_and_index(partition).0);
             let mut subscribers = self.members.values().filter(|member| is_subscribed(member));
-            let Some(owner) = self.members.values().find(|member| member.state().owned.contains(partition))
+            let Some(owner) =
+                self.members.values().find(|member| member.state().owned.contains(partition))
             else {
                 return subscribers.count() == 0;
             };
@@ -270,13 +291,15 @@ impl<C: HookContext> ScriptGroup<C> {
         *self.ends.entry(partition.to_owned()).or_default() += count;
         for member in self.members.values() {
             if let Some(progress) = member.state().assigned.get_mut(partition) {
-                (progress.has_grown, progress.has_grown_unpaused, progress.is_drained) = (true, true, false);
+                (progress.has_grown, progress.has_grown_unpaused, progress.is_drained) =
+                    (true, true, false);
             }
         }
     }
 
-    /// Appends a record to each assigned partition, and polls until these records arrive. No wait could prove that a client has
-    /// nothing more to deliver, but the arrival of the last record does.
+    /// Appends a record to each assigned partition, and polls until these records arrive. No wait
+    /// could prove that a client has nothing more to deliver, but the arrival of the last record
+    /// does.
     fn read(&mut self, name: &str, handling: &[&str]) -> Result<(), Stuck> {
         let assigned: Vec<_> = self.member(name).state().assigned.keys().cloned().collect();
         for partition in assigned {
@@ -285,23 +308,40 @@ impl<C: HookContext> ScriptGroup<C> {
         self.members[name].drain(handling, &self.ends)
     }
 
-    fn poll(&mut self, name: &str, partition: &str, count: i64, handling: &[&str]) -> Result<(), Stuck> {
+    fn poll(
+        &mut self,
+        name: &str,
+        partition: &str,
+        count: i64,
+        handling: &[&str],
+    ) -> Result<(), Stuck> {
         if !self.member(name).readable().iter().any(|readable| readable == partition) {
             return Ok(());
         }
         self.append(partition, count + 1);
         let ends = self.ends.clone();
         self.member(name).poll_records(partition, count, handling, &ends)?;
-        // A client need not commit an offset below the group's, so the wait for the timer only works for a higher one.
-        let next_offset =
-            self.member(name).state().assigned.get(partition).and_then(|progress| progress.next_offset);
+        // A client need not commit an offset below the group's, so the wait for the timer only
+        // works for a higher one.
+        let next_offset = self
+            .member(name)
+            .state()
+            .assigned
+            .get(partition)
+            .and_then(|progress| progress.next_offset);
         if self.has_commit_timer && next_offset <= self.committed.get(partition).copied() {
             self.read(name, handling)?;
         }
         Ok(())
     }
 
-    fn fail_fetches(&mut self, name: &str, partition: &str, error: &str, times: usize) -> Result<(), Stuck> {
+    fn fail_fetches(
+        &mut self,
+        name: &str,
+        partition: &str,
+        error: &str,
+        times: usize,
+    ) -> Result<(), Stuck> {
         // After this, only the record that is appended below can meet the error.
         self.read(name, &[])?;
         if self.member(name).readable().iter().any(|readable| readable == partition) {
@@ -321,11 +361,9 @@ impl<C: HookContext> ScriptGroup<C> {
         }
         wait_for("an automatic commit", || {
             let committed = self.host.group().committed;
-            self.members[name]
-                .state()
-                .assigned
-                .iter()
-                .all(|(partition, progress)| committed.get(partition).copied() >= progress.next_offset)
+            self.members[name].state().assigned.iter().all(|(partition, progress)| {
+                committed.get(partition).copied() >= progress.next_offset
+            })
         })
     }
 

@@ -1,4 +1,5 @@
-//! The rebalance callbacks of a consumer, and the calls that a script can make both inside and outside of them.
+//! The rebalance callbacks of a consumer, and the calls that a script can make both inside and
+//! outside of them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -8,25 +9,32 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rdkafka::consumer::base_consumer::PartitionQueue;
-use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance, RebalanceProtocol};
+use rdkafka::consumer::{
+    BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance, RebalanceProtocol,
+};
 use rdkafka::error::KafkaResult;
 use rdkafka::types::RDKafkaRespErr;
 use rdkafka::{ClientContext, TopicPartitionList};
 
 use super::host::{Host, PARTITIONS, topic_and_index};
 use super::wait::{STUCK_TIMEOUT, wait_for};
-use super::words::{self, parse_list, parse_number, parse_offset, partition_names, show_list, show_result};
+use super::words::{
+    self, parse_list, parse_number, parse_offset, partition_names, show_list, show_result,
+};
 
-/// How long `on revoke defer` and `on assign defer` wait. In this time, a client that does not wait for the program can finish a rebalance.
+/// How long `on revoke defer` and `on assign defer` wait. In this time, a client that does not wait
+/// for the program can finish a rebalance.
 const DEFERRAL: Duration = Duration::from_millis(700);
 
 /// How far the program has read a partition since its assignment or its last seek.
 #[derive(Default)]
 pub(super) struct ReadProgress {
     pub(super) next_offset: Option<i64>,
-    /// Whether records were appended, so that the end of the partition cannot be reached without a record.
+    /// Whether records were appended, so that the end of the partition cannot be reached without a
+    /// record.
     pub(super) has_grown: bool,
-    /// Whether records were appended since the last resume, so that the client may have seen an earlier end.
+    /// Whether records were appended since the last resume, so that the client may have seen an
+    /// earlier end.
     pub(super) has_grown_unpaused: bool,
     /// Whether the program has all records, and the end-of-partition event if that is enabled.
     pub(super) is_drained: bool,
@@ -60,7 +68,8 @@ pub(super) struct ProgramState {
     pub(super) owned: BTreeSet<String>,
     /// The generation in which the last assignment arrived. KIP-848 has none.
     pub(super) generation: Option<i32>,
-    /// Whether a call of the program has given up all partitions, and their revocation has not arrived yet.
+    /// Whether a call of the program has given up all partitions, and their revocation has not
+    /// arrived yet.
     pub(super) expects_revocation: bool,
     pub(super) unreported_rebalances: Vec<RebalanceCall>,
     pub(super) deferred_rebalances: VecDeque<DeferredRebalance>,
@@ -68,8 +77,9 @@ pub(super) struct ProgramState {
 }
 
 impl ProgramState {
-    /// Whether the last callback revokes an assignment that has arrived since the group was last stable. Whether a member gets such
-    /// an assignment at all depends on timing, so neither of the two callbacks is reported.
+    /// Whether the last callback revokes an assignment that has arrived since the group was last
+    /// stable. Whether a member gets such an assignment at all depends on timing, so neither of the
+    /// two callbacks is reported.
     fn ends_with_reversal(&self) -> bool {
         let [.., first, second] = &self.unreported_rebalances[..] else { return false };
         first.is_assignment && !second.is_assignment && first.partitions == second.partitions
@@ -95,18 +105,25 @@ impl<C: ConsumerContext> Hooks<C> {
             ["position"] => return show_list(consumer.position()),
             ["assignment"] => return show_list(consumer.assignment()),
             ["committed"] => {
-                return show_list(consumer.committed_offsets(parse_list(&PARTITIONS), STUCK_TIMEOUT));
+                return show_list(
+                    consumer.committed_offsets(parse_list(&PARTITIONS), STUCK_TIMEOUT),
+                );
             }
             ["commit", mode] => {
                 let result = consumer.commit_consumer_state(parse_mode(mode));
-                // librdkafka reads the stored offsets later, on its own thread. This call waits for that thread.
+                // librdkafka reads the stored offsets later, on its own thread. This call waits for
+                // that thread.
                 if self.host.needs_workarounds {
                     _ = consumer.assignment();
                 }
                 result
             }
-            ["commit", "repeatedly", offset] => return self.look_up_between_commits(consumer, offset),
-            ["commit", mode, ref offsets @ ..] => consumer.commit(&parse_list(offsets), parse_mode(mode)),
+            ["commit", "repeatedly", offset] => {
+                return self.look_up_between_commits(consumer, offset);
+            }
+            ["commit", mode, ref offsets @ ..] => {
+                consumer.commit(&parse_list(offsets), parse_mode(mode))
+            }
             ["store-list", ref offsets @ ..] => consumer.store_offsets(&parse_list(offsets)),
             ["store", partition, offset] => {
                 let (topic, index) = topic_and_index(partition);
@@ -123,21 +140,25 @@ impl<C: ConsumerContext> Hooks<C> {
                 });
                 consumer.resume(&parse_list(&[partition]))
             }
-            // Whether librdkafka knows a partition that is not assigned depends on when it got the metadata.
+            // Whether librdkafka knows a partition that is not assigned depends on when it got the
+            // metadata.
             ["pause" | "resume", _] => return "skipped".to_owned(),
             ["split", partition] => self.split(partition),
-            // librdkafka can deliver records during a long revocation, if the partition was still looking up its start.
+            // librdkafka can deliver records during a long revocation, if the partition was still
+            // looking up its start.
             ["poll-queue", _] if self.host.needs_workarounds && self.defers("revoke") => {
                 return "no record".to_owned();
             }
             ["poll-queue", partition] => {
                 let queues = self.queues.lock();
                 let next = queues.get(partition).and_then(|queue| queue.poll(Duration::ZERO));
-                return if matches!(next, Some(Ok(_))) { "a record" } else { "no record" }.to_owned();
+                return if matches!(next, Some(Ok(_))) { "a record" } else { "no record" }
+                    .to_owned();
             }
             _ => panic!("unknown call {step:?}"),
         });
-        // Which of the two errors a client returns depends on whether it has the metadata of the topic.
+        // Which of the two errors a client returns depends on whether it has the metadata of the
+        // topic.
         match result.as_str() {
             "State"
             | "UnknownPartition"
@@ -147,14 +168,15 @@ impl<C: ConsumerContext> Hooks<C> {
         }
     }
 
-    /// Commits an offset again and again, faster than the broker answers, until another thread has looked it up.
+    /// Commits an offset again and again, faster than the broker answers, until another thread has
+    /// looked it up.
     fn look_up_between_commits(&self, consumer: &BaseConsumer<C>, offset: &str) -> String {
         let commit = || _ = consumer.commit(&parse_list(&[offset]), CommitMode::Async);
         self.host.fail_requests(&self.name, "OffsetCommit", "delay", None);
         commit();
         let committed = thread::scope(|scope| {
-            let lookup =
-                scope.spawn(|| consumer.committed_offsets(parse_list(&[&offset[..2]]), STUCK_TIMEOUT));
+            let lookup = scope
+                .spawn(|| consumer.committed_offsets(parse_list(&[&offset[..2]]), STUCK_TIMEOUT));
             while !lookup.is_finished() {
                 commit();
                 thread::sleep(Duration::from_millis(20));
@@ -168,11 +190,16 @@ impl<C: ConsumerContext> Hooks<C> {
     fn seek(&self, consumer: &BaseConsumer<C>, partition: &str, offset: &str) -> KafkaResult<()> {
         let (topic, index) = topic_and_index(partition);
         let seek = || consumer.seek(topic, index, parse_offset(offset), STUCK_TIMEOUT);
-        let is_starting =
-            self.state.lock().assigned.get(partition).is_some_and(|progress| progress.next_offset.is_none());
+        let is_starting = self
+            .state
+            .lock()
+            .assigned
+            .get(partition)
+            .is_some_and(|progress| progress.next_offset.is_none());
         if self.host.needs_workarounds && is_starting {
-            // librdkafka refuses a seek until it has the committed offset. And a lookup of the start that is in flight undoes the seek, so
-            // the seek is repeated after another request to the same broker.
+            // librdkafka refuses a seek until it has the committed offset. And a lookup of the
+            // start that is in flight undoes the seek, so the seek is repeated after another
+            // request to the same broker.
             _ = wait_for("a seek", || seek().is_ok());
             _ = consumer.fetch_watermarks(topic, index, STUCK_TIMEOUT);
         }
@@ -194,7 +221,8 @@ impl<C: ConsumerContext> Hooks<C> {
         let (topic, index) = topic_and_index(partition);
         let queue = consumer.split_partition_queue(topic, index).expect("the partition is valid");
         self.queues.lock().insert(partition.to_owned(), queue);
-        // librdkafka leaves the records that it has prefetched in the main queue. A pause discards them.
+        // librdkafka leaves the records that it has prefetched in the main queue. A pause discards
+        // them.
         let state = &mut *self.state.lock();
         if let Some(progress) = state.assigned.get_mut(partition)
             && !state.paused.contains(partition)
@@ -231,14 +259,23 @@ impl<C: ConsumerContext> Hooks<C> {
     }
 
     pub(super) fn apply_due_rebalance(&self, consumer: &BaseConsumer<C>) {
-        let due = self.state.lock().deferred_rebalances.pop_front_if(|next| next.due_at <= Instant::now());
+        let due = self
+            .state
+            .lock()
+            .deferred_rebalances
+            .pop_front_if(|next| next.due_at <= Instant::now());
         if let Some(due) = due {
             self.apply_rebalance(consumer, due.is_assignment, &due.list);
         }
     }
 
     /// Changes the assignment with the program's own calls.
-    fn apply_rebalance(&self, consumer: &BaseConsumer<C>, is_assignment: bool, list: &TopicPartitionList) {
+    fn apply_rebalance(
+        &self,
+        consumer: &BaseConsumer<C>,
+        is_assignment: bool,
+        list: &TopicPartitionList,
+    ) {
         let change = if is_assignment { Rebalance::Assign(list) } else { Rebalance::Revoke(list) };
         self.before_change(consumer, &change);
         let result = match (consumer.rebalance_protocol(), is_assignment) {
@@ -287,24 +324,29 @@ impl<C: ConsumerContext> Hooks<C> {
         let mut state = self.state.lock();
         // The number of empty assignments in a cooperative group depends on timing too.
         let is_empty_round = is_assignment && !self.is_eager && list.count() == 0;
-        let transient_count = if state.ends_with_reversal() { 2 } else { usize::from(is_empty_round) };
+        let transient_count =
+            if state.ends_with_reversal() { 2 } else { usize::from(is_empty_round) };
         for _ in 0..transient_count {
             state.unreported_rebalances.pop();
         }
     }
 
-    /// Makes the calls of the lines `on HOOK CALL`. A call with `*` is made for each partition of the rebalance.
+    /// Makes the calls of the lines `on HOOK CALL`. A call with `*` is made for each partition of
+    /// the rebalance.
     fn run_hook(&self, consumer: &BaseConsumer<C>, hook: &str, list: &TopicPartitionList) {
         if self.state.lock().ends_with_reversal() {
             return;
         }
         for call in self.lines.iter().filter_map(|line| line.strip_prefix(&format!("on {hook} "))) {
-            // While librdkafka closes, it answers no lookup of offsets, and after the revocation its threads end at any moment.
+            // While librdkafka closes, it answers no lookup of offsets, and after the revocation
+            // its threads end at any moment.
             if self.is_closing() && (call == "committed" || hook == "post-revoke") {
                 continue;
             }
-            let mut calls: Vec<_> =
-                partition_names(list).iter().map(|partition| call.replace('*', partition)).collect();
+            let mut calls: Vec<_> = partition_names(list)
+                .iter()
+                .map(|partition| call.replace('*', partition))
+                .collect();
             calls.dedup();
             for call in calls {
                 let result = match words::split(&call)[..] {
@@ -373,15 +415,23 @@ pub(super) struct OwnRebalance(Hooks<Self>);
 impl ClientContext for OwnRebalance {}
 
 impl ConsumerContext for OwnRebalance {
-    fn rebalance(&self, consumer: &BaseConsumer<Self>, code: RDKafkaRespErr, list: &mut TopicPartitionList) {
+    fn rebalance(
+        &self,
+        consumer: &BaseConsumer<Self>,
+        code: RDKafkaRespErr,
+        list: &mut TopicPartitionList,
+    ) {
         let is_assignment = code == RDKafkaRespErr::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
         let hooks = &self.0;
         if !hooks.state.lock().deferred_rebalances.is_empty() {
             hooks.observe("rebalance", "has not waited for the previous one");
         }
         if hooks.defers(if is_assignment { "assign" } else { "revoke" }) && !hooks.is_closing() {
-            let deferred =
-                DeferredRebalance { is_assignment, list: list.clone(), due_at: Instant::now() + DEFERRAL };
+            let deferred = DeferredRebalance {
+                is_assignment,
+                list: list.clone(),
+                due_at: Instant::now() + DEFERRAL,
+            };
             hooks.state.lock().deferred_rebalances.push_back(deferred);
         } else {
             hooks.apply_rebalance(consumer, is_assignment, list);

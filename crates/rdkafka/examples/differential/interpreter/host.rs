@@ -69,13 +69,16 @@ pub(crate) struct GroupView {
 #[derive(Clone)]
 pub(crate) struct Host {
     exchange: Arc<dyn Fn(HostCall) -> Option<String> + Send + Sync>,
-    /// Whether the interpreter steers around librdkafka's races. The package must reach the same results without that help.
+    /// Whether the interpreter steers around librdkafka's races. The package must reach the same
+    /// results without that help.
     pub(crate) needs_workarounds: bool,
 }
 
 impl Host {
     /// `exchange` returns the reply as JSON, or None if the host has given up on the script.
-    pub(crate) fn new(exchange: impl Fn(HostCall) -> Option<String> + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(
+        exchange: impl Fn(HostCall) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
         Self { exchange: Arc::new(exchange), needs_workarounds: false }
     }
 
@@ -92,7 +95,8 @@ impl Host {
         self.query(HostCall::DescribeGroup)
     }
 
-    /// Reports something that must be the same with both clients. Within a step, only values of the same subject have an order.
+    /// Reports something that must be the same with both clients. Within a step, only values of the
+    /// same subject have an order.
     pub(super) fn observe(&self, subject: impl Display, value: impl Display) {
         self.execute(HostCall::Observe { subject: subject.to_string(), value: value.to_string() });
     }

@@ -1,8 +1,9 @@
 //! [`ScriptMember`]: one consumer of a script, and its polls.
 //!
-//! The order in which the main queue mixes partitions depends on timing, and so does the number of records that arrive before a
-//! rebalance. So while the interpreter polls for one partition or for a callback, it *holds* the other partitions that may have
-//! records: it pauses them until the end of the step. A partition with its own queue needs no pause, because that queue is not polled.
+//! The order in which the main queue mixes partitions depends on timing, and so does the number of
+//! records that arrive before a rebalance. So while the interpreter polls for one partition or for
+//! a callback, it *holds* the other partitions that may have records: it pauses them until the end
+//! of the step. A partition with its own queue needs no pause, because that queue is not polled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -32,7 +33,12 @@ pub(super) struct ScriptMember<C: HookContext> {
 }
 
 impl<C: HookContext> ScriptMember<C> {
-    pub(super) fn new(name: &str, config: &ClientConfig, hook_lines: &[String], host: &Host) -> Self {
+    pub(super) fn new(
+        name: &str,
+        config: &ClientConfig,
+        hook_lines: &[String],
+        host: &Host,
+    ) -> Self {
         let context = C::new(Hooks {
             name: name.to_owned(),
             host: host.clone(),
@@ -44,9 +50,14 @@ impl<C: HookContext> ScriptMember<C> {
             consumer: OnceLock::new(),
         });
         let consumer: Arc<BaseConsumer<C>> = Arc::new(
-            config.clone().set("client.id", name).create_with_context(context).expect("valid properties"),
+            config
+                .clone()
+                .set("client.id", name)
+                .create_with_context(context)
+                .expect("valid properties"),
         );
-        // Until librdkafka has the metadata of a partition, it refuses to store its offsets and may forget its pause.
+        // Until librdkafka has the metadata of a partition, it refuses to store its offsets and may
+        // forget its pause.
         if host.needs_workarounds {
             consumer.fetch_metadata(None, STUCK_TIMEOUT).expect("the broker answers");
         }
@@ -83,7 +94,10 @@ impl<C: HookContext> ScriptMember<C> {
                 for offset in offsets.iter().copied().filter(is_foreign) {
                     self.hooks().host.observe("foreign offsets", offset);
                 }
-                self.hooks().observe("commit with foreign offsets", self.hooks().call(&self.consumer, step));
+                self.hooks().observe(
+                    "commit with foreign offsets",
+                    self.hooks().call(&self.consumer, step),
+                );
             }
             _ => self.hooks().observe(step[0], self.hooks().call(&self.consumer, step)),
         }
@@ -104,14 +118,16 @@ impl<C: HookContext> ScriptMember<C> {
     /// Subscribes, or without topics unsubscribes.
     pub(super) fn subscribe(&mut self, topics: &[&str]) {
         let mut state = self.state();
-        state.expects_revocation |= !state.owned.is_empty() && (topics.is_empty() || self.hooks().is_eager);
+        state.expects_revocation |=
+            !state.owned.is_empty() && (topics.is_empty() || self.hooks().is_eager);
         if self.hooks().is_eager {
             state.generation = None;
         }
         drop(state);
-        // If the subscription changes during a join, librdkafka can leave a member behind that blocks the group until its session ends.
-        let is_outside =
-            self.has_postponed_subscription || self.topics.is_empty() && self.state().owned.is_empty();
+        // If the subscription changes during a join, librdkafka can leave a member behind that
+        // blocks the group until its session ends.
+        let is_outside = self.has_postponed_subscription
+            || self.topics.is_empty() && self.state().owned.is_empty();
         self.has_postponed_subscription = self.hooks().host.needs_workarounds && is_outside;
         self.topics = topics.iter().map(|&topic| topic.to_owned()).collect();
         if !self.has_postponed_subscription {
@@ -130,7 +146,8 @@ impl<C: HookContext> ScriptMember<C> {
     }
 
     pub(super) fn change_assignment(&self, call: &str, partitions: &[&str]) {
-        // librdkafka applies a lookup that is in flight to the partition's next assignment. No call shows when the lookup has ended.
+        // librdkafka applies a lookup that is in flight to the partition's next assignment. No call
+        // shows when the lookup has ended.
         if self.hooks().host.needs_workarounds
             && self.state().assigned.values().any(|progress| progress.next_offset.is_none())
         {
@@ -197,7 +214,8 @@ impl<C: HookContext> ScriptMember<C> {
         if std::mem::take(&mut self.has_postponed_subscription) {
             self.apply_subscription();
         }
-        // After the program has given up its partitions, the client itself must keep their records back.
+        // After the program has given up its partitions, the client itself must keep their records
+        // back.
         if !self.state().expects_revocation {
             self.hold_all_except(None);
         }
@@ -240,7 +258,8 @@ impl<C: HookContext> ScriptMember<C> {
         Ok(())
     }
 
-    /// Returns the number of records that a poll has returned, which is 0 for an error. None if the queue was empty.
+    /// Returns the number of records that a poll has returned, which is 0 for an error. None if the
+    /// queue was empty.
     fn poll_once(&self, queue: Option<&str>, handling: &[&str], ends: &LogEnds) -> Option<i64> {
         let source = if queue.is_some() { "queue" } else { "records" };
         let handle = |polled: KafkaResult<BorrowedMessage<'_>>| {
@@ -256,7 +275,13 @@ impl<C: HookContext> ScriptMember<C> {
         }
     }
 
-    fn handle_record(&self, source: &str, message: &BorrowedMessage<'_>, handling: &[&str], ends: &LogEnds) {
+    fn handle_record(
+        &self,
+        source: &str,
+        message: &BorrowedMessage<'_>,
+        handling: &[&str],
+        ends: &LogEnds,
+    ) {
         let (name, next_offset) =
             (format!("{}{}", message.topic(), message.partition()), message.offset() + 1);
         self.hooks().observe(format!("{source} {name}"), message.offset());
@@ -277,7 +302,8 @@ impl<C: HookContext> ScriptMember<C> {
 
     fn handle_error(&self, source: &str, error: &KafkaError, ends: &LogEnds) {
         let assigned = &mut self.state().assigned;
-        // Neither of the following events names its topic, so scripts that can get them read only one topic or one partition.
+        // Neither of the following events names its topic, so scripts that can get them read only
+        // one topic or one partition.
         if let KafkaError::PartitionEOF(index) = error
             && let Some((name, progress)) =
                 assigned.iter_mut().find(|(name, _)| topic_and_index(name).1 == *index)
@@ -298,13 +324,15 @@ impl<C: HookContext> ScriptMember<C> {
     }
 
     pub(super) fn close(mut self) {
-        // rdkafka's `drop` polls, and would store the offsets of records that the program never sees.
+        // rdkafka's `drop` polls, and would store the offsets of records that the program never
+        // sees.
         self.hold_all_except(None);
         let context = Arc::clone(self.consumer.context());
         let hooks = context.hooks();
         let is_idle_member = !self.topics.is_empty() && self.state().owned.is_empty();
         drop(self);
-        // A cooperative member of librdkafka that has no partitions closes without leaving its group.
+        // A cooperative member of librdkafka that has no partitions closes without leaving its
+        // group.
         if hooks.host.needs_workarounds && is_idle_member {
             hooks.host.execute(HostCall::Expire { client: hooks.name.clone() });
         }

@@ -1,7 +1,9 @@
-//! Runs a script with whichever crate is called `rdkafka`. `interop/clients/rdkafka` compiles this folder with the real one.
+//! Runs a script with whichever crate is called `rdkafka`. `interop/clients/rdkafka` compiles this
+//! folder with the real one.
 //!
-//! The interpreter judges nothing. Its job is to report observations that do not depend on
-//! timing. Any selection of a script's lines is a script too, because a step that makes no sense in the current state is skipped.
+//! The interpreter judges nothing. Its job is to report observations that do not depend on timing.
+//! Any selection of a script's lines is a script too, because a step that makes no sense in the
+//! current state is skipped.
 
 mod group;
 mod hooks;
@@ -19,9 +21,11 @@ use self::host::{Host, HostCall};
 use self::producer::ScriptProducer;
 use self::wait::Stuck;
 
-/// Short pauses make scripts quick. The timeouts keep their long defaults, so that none ends on a loaded machine.
+/// Short pauses make scripts quick. The timeouts keep their long defaults, so that none ends on a
+/// loaded machine.
 const PROPERTIES: [(&str, &str); 4] = [
-    // Otherwise librdkafka closes a new connection again after a disconnect, which sometimes duplicates a record.
+    // Otherwise librdkafka closes a new connection again after a disconnect, which sometimes
+    // duplicates a record.
     ("metadata.recovery.strategy", "none"),
     ("retry.backoff.ms", "50"),
     ("reconnect.backoff.ms", "50"),

@@ -1,15 +1,17 @@
 //! [`ScriptProducer`]: the steps of the producer `p`.
 //!
-//! It polls only when it flushes, so the number of queued records does not depend on timing. Neither must the records that meet an
-//! error, although the clients form different batches. So a fault begins after a flush, and an error that fails records lasts until
-//! the next one.
+//! It polls only when it flushes, so the number of queued records does not depend on timing.
+//! Neither must the records that meet an error, although the clients form different batches. So a
+//! fault begins after a flush, and an error that fails records lasts until the next one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rdkafka::error::RDKafkaErrorCode;
-use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext, PurgeConfig};
+use rdkafka::producer::{
+    BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext, PurgeConfig,
+};
 use rdkafka::{ClientConfig, ClientContext, Message};
 
 use super::host::{Host, HostCall, topic_and_index};
@@ -30,17 +32,26 @@ impl ProducerContext for DeliveryRecorder {
     fn delivery(&self, result: &DeliveryResult<'_>, opaque: Self::DeliveryOpaque) {
         let (number, sent_at) = *opaque;
         let result = match result {
-            Ok(message) => format!("{}{}={}", message.topic(), message.partition(), message.offset()),
+            Ok(message) => {
+                format!("{}{}={}", message.topic(), message.partition(), message.offset())
+            }
             Err((error, _)) => match error.rdkafka_error_code() {
                 // A loaded machine can make a timeout late, but never early.
-                Some(RDKafkaErrorCode::MessageTimedOut) if sent_at.elapsed() < self.message_timeout => {
+                Some(RDKafkaErrorCode::MessageTimedOut)
+                    if sent_at.elapsed() < self.message_timeout =>
+                {
                     format!("timed out after only {:?}", sent_at.elapsed())
                 }
-                Some(RDKafkaErrorCode::PurgeQueue | RDKafkaErrorCode::PurgeInflight) => "purged".to_owned(),
+                Some(RDKafkaErrorCode::PurgeQueue | RDKafkaErrorCode::PurgeInflight) => {
+                    "purged".to_owned()
+                }
                 _ => show_error(error),
             },
         };
-        assert!(self.results.lock().insert(number, result).is_none(), "record {number} has two results");
+        assert!(
+            self.results.lock().insert(number, result).is_none(),
+            "record {number} has two results"
+        );
     }
 }
 
@@ -58,9 +69,18 @@ impl ScriptProducer {
             .get("message.timeout.ms")
             .map_or(Duration::MAX, |millis| Duration::from_millis(parse_number(millis)));
         let context = DeliveryRecorder { message_timeout, results: Mutex::default() };
-        let producer =
-            config.clone().set("client.id", "p").create_with_context(context).expect("valid properties");
-        Self { producer, host: host.clone(), sent_count: 0, unreported_count: 0, is_in_outage: false }
+        let producer = config
+            .clone()
+            .set("client.id", "p")
+            .create_with_context(context)
+            .expect("valid properties");
+        Self {
+            producer,
+            host: host.clone(),
+            sent_count: 0,
+            unreported_count: 0,
+            is_in_outage: false,
+        }
     }
 
     pub(super) fn run_step(&mut self, step: &[&str]) -> Result<(), Stuck> {
@@ -93,14 +113,23 @@ impl ScriptProducer {
             }
             ["time-out" | "purge"] => {}
             ["init"] => {
-                self.host.observe("p init", show_result(self.producer.init_transactions(STUCK_TIMEOUT)));
+                self.host
+                    .observe("p init", show_result(self.producer.init_transactions(STUCK_TIMEOUT)));
             }
-            ["begin"] => self.host.observe("p begin", show_result(self.producer.begin_transaction())),
+            ["begin"] => {
+                self.host.observe("p begin", show_result(self.producer.begin_transaction()))
+            }
             ["commit"] => {
-                self.host.observe("p commit", show_result(self.producer.commit_transaction(STUCK_TIMEOUT)));
+                self.host.observe(
+                    "p commit",
+                    show_result(self.producer.commit_transaction(STUCK_TIMEOUT)),
+                );
             }
             ["abort"] => {
-                self.host.observe("p abort", show_result(self.producer.abort_transaction(STUCK_TIMEOUT)));
+                self.host.observe(
+                    "p abort",
+                    show_result(self.producer.abort_transaction(STUCK_TIMEOUT)),
+                );
             }
             ["logs"] => {
                 for (partition, values) in
@@ -114,13 +143,15 @@ impl ScriptProducer {
         Ok(())
     }
 
-    /// `target` is a partition such as `t1`, or a topic with a key such as `t:ada`. The value is the number of the record.
+    /// `target` is a partition such as `t1`, or a topic with a key such as `t:ada`. The value is
+    /// the number of the record.
     fn send(&mut self, target: &str, size: usize) {
         self.sent_count += 1;
         self.unreported_count += 1;
         let value = format!("{:<size$}", self.sent_count);
-        let record = BaseRecord::with_opaque_to(&target[..1], Box::new((self.sent_count, Instant::now())))
-            .payload(&value);
+        let record =
+            BaseRecord::with_opaque_to(&target[..1], Box::new((self.sent_count, Instant::now())))
+                .payload(&value);
         let record = match target.split_once(':') {
             Some((_, key)) => record.key(key),
             None => record.partition(topic_and_index(target).1),
@@ -132,11 +163,16 @@ impl ScriptProducer {
             } else {
                 " in send"
             };
-            self.producer.context().results.lock().insert(self.sent_count, show_error(&error) + place);
+            self.producer
+                .context()
+                .results
+                .lock()
+                .insert(self.sent_count, show_error(&error) + place);
         }
     }
 
-    /// Ends an outage, waits for all records, and then ends the remaining faults of Produce requests.
+    /// Ends an outage, waits for all records, and then ends the remaining faults of Produce
+    /// requests.
     fn flush(&mut self) -> Result<(), Stuck> {
         if std::mem::take(&mut self.is_in_outage) {
             self.host.heal("p", "Produce");

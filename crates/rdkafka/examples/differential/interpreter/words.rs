@@ -44,8 +44,11 @@ pub(super) fn parse_list(words: &[impl AsRef<str>]) -> TopicPartitionList {
 }
 
 pub(super) fn partition_names(list: &TopicPartitionList) -> Vec<String> {
-    let mut names: Vec<_> =
-        list.elements().iter().map(|element| format!("{}{}", element.topic(), element.partition())).collect();
+    let mut names: Vec<_> = list
+        .elements()
+        .iter()
+        .map(|element| format!("{}{}", element.topic(), element.partition()))
+        .collect();
     names.sort();
     names
 }
@@ -79,7 +82,9 @@ pub(super) fn show_result(result: KafkaResult<()>) -> String {
 /// Shows the code of an error, or its text if rdkafka has no code for it.
 pub(super) fn show_error(error: &KafkaError) -> String {
     match (error, error.rdkafka_error_code()) {
-        (KafkaError::Transaction(error), _) if error.is_fatal() => format!("{:?} (fatal)", error.code()),
+        (KafkaError::Transaction(error), _) if error.is_fatal() => {
+            format!("{:?} (fatal)", error.code())
+        }
         (KafkaError::Transaction(error), _) if error.txn_requires_abort() => {
             format!("{:?} (abort)", error.code())
         }

@@ -26,7 +26,8 @@ pub enum CommitMode {
     Sync,
     /// Only [`ConsumerContext::commit_callback`] gets the result.
     ///
-    /// While 1,000 commits have no result, later ones are merged: only the last offset of each partition is sent and reported.
+    /// While 1,000 commits have no result, later ones are merged: only the last offset of each
+    /// partition is sent and reported.
     Async,
 }
 
@@ -68,8 +69,8 @@ impl ConsumerGroupMetadata {
 
 /// The calls of both consumers. Lookups with a timeout block.
 pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
-    /// Returns the consumer that does the work. If the application implements this trait for its own type, it overrides all the other
-    /// methods instead.
+    /// Returns the consumer that does the work. If the application implements this trait for its
+    /// own type, it overrides all the other methods instead.
     #[doc(hidden)]
     fn base_consumer(&self) -> &BaseConsumer<C> {
         panic!("a `Consumer` of the program must implement all methods")
@@ -94,7 +95,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         core.has_group.then(|| ConsumerGroupMetadata(core.group_metadata(), core.control.clone()))
     }
 
-    /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular expression.
+    /// Replaces the subscription, and joins the group. A name that starts with `^` is a regular
+    /// expression.
     fn subscribe(&self, topics: &[&str]) -> KafkaResult<()> {
         let is_eager = !self.client().is_forked()
             && self.base_consumer().configured_protocol() == RebalanceProtocol::Eager;
@@ -126,14 +128,16 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::Fatal.description()));
         }
-        let (core, removed) = (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
+        let (core, removed) =
+            (&self.base_consumer().core, BTreeSet::from_iter(partitions.partitions()));
         if !removed.iter().all(|name| core.assignment.lock().partitions.contains_key(name)) {
             return Err(KafkaError::Subscription(RDKafkaErrorCode::InvalidArgument.c_name()));
         }
         core.change_assignment(|name| removed.contains(name), &TopicPartitionList::new())
     }
 
-    /// Continues an assigned partition at an offset. It takes effect at once, even before the first poll.
+    /// Continues an assigned partition at an offset. It takes effect at once, even before the first
+    /// poll.
     fn seek<T: Into<Timeout>>(
         &self,
         topic: &str,
@@ -144,7 +148,9 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         if self.client().is_forked() {
             return Err(KafkaError::Seek(RDKafkaErrorCode::Fatal.description()));
         }
-        offset.to_raw().ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
+        offset
+            .to_raw()
+            .ok_or_else(|| KafkaError::Seek("Local: Unrepresentable offset".to_owned()))?;
         self.base_consumer()
             .core
             .assignment
@@ -169,16 +175,18 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
 
     /// Commits these offsets as they are. Each is the offset of the next record to handle.
     ///
-    /// A member commits the partitions that it owns, and the others fail with `AssignmentLost`. The result is an error if any partition has
-    /// failed. The list of [`ConsumerContext::commit_callback`] has the result of each partition, and so has `offsets` after a synchronous
-    /// commit.
+    /// A member commits the partitions that it owns, and the others fail with `AssignmentLost`. The
+    /// result is an error if any partition has failed. The list of
+    /// [`ConsumerContext::commit_callback`] has the result of each partition, and so has `offsets`
+    /// after a synchronous commit.
     fn commit(&self, offsets: &TopicPartitionList, mode: CommitMode) -> KafkaResult<()> {
-        let plain =
-            offsets.to_commit().into_iter().map(|(name, offset)| (name, (offset, RecordOrigin::default())));
-        let failed = self
-            .base_consumer()
-            .commit_with(mode, |_| Ok(plain.collect()))
-            .inspect_err(|error| offsets.update(|_, value| value.error = error.rdkafka_error_code()))?;
+        let plain = offsets
+            .to_commit()
+            .into_iter()
+            .map(|(name, offset)| (name, (offset, RecordOrigin::default())));
+        let failed = self.base_consumer().commit_with(mode, |_| Ok(plain.collect())).inspect_err(
+            |error| offsets.update(|_, value| value.error = error.rdkafka_error_code()),
+        )?;
         failed.mark(offsets);
         failed.result()
     }
@@ -209,7 +217,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.base_consumer().core.store(&name, &offset, Some(origin))
     }
 
-    /// Stores these offsets as they are for the next commit. It needs `enable.auto.offset.store=false`.
+    /// Stores these offsets as they are for the next commit. It needs
+    /// `enable.auto.offset.store=false`.
     fn store_offsets(&self, offsets: &TopicPartitionList) -> KafkaResult<()> {
         self.base_consumer().core.store_list(offsets)
     }
@@ -260,7 +269,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         Ok(partitions.with_committed(&committed))
     }
 
-    /// Like [`offsets_for_times`](Self::offsets_for_times), with one time for all assigned partitions.
+    /// Like [`offsets_for_times`](Self::offsets_for_times), with one time for all assigned
+    /// partitions.
     fn offsets_for_timestamp<T: Into<Timeout>>(
         &self,
         timestamp: i64,
@@ -271,7 +281,8 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
         self.offsets_for_times(times, timeout)
     }
 
-    /// Replaces each time in the list with the first offset at or after it, or with [`Offset::End`]. Sends one request per broker.
+    /// Replaces each time in the list with the first offset at or after it, or with
+    /// [`Offset::End`]. Sends one request per broker.
     ///
     /// [`Offset::Beginning`] and [`Offset::End`] look up the watermarks.
     fn offsets_for_times<T: Into<Timeout>>(
@@ -301,11 +312,14 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
                 .all()
         })?;
         let mut found = found.into_iter();
-        times.update(|_, value| value.offset = found.next().flatten().map_or(Offset::End, Offset::Offset));
+        times.update(|_, value| {
+            value.offset = found.next().flatten().map_or(Offset::End, Offset::Offset)
+        });
         Ok(times)
     }
 
-    /// Returns the offset after the last record that the program has read, for each assigned partition.
+    /// Returns the offset after the last record that the program has read, for each assigned
+    /// partition.
     fn position(&self) -> KafkaResult<TopicPartitionList> {
         let list = self.assignment()?;
         let core = self.base_consumer().core.group().consumer();
@@ -314,7 +328,11 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     }
 
     /// Like [`Client::fetch_metadata`].
-    fn fetch_metadata<T: Into<Timeout>>(&self, topic: Option<&str>, timeout: T) -> KafkaResult<Metadata> {
+    fn fetch_metadata<T: Into<Timeout>>(
+        &self,
+        topic: Option<&str>,
+        timeout: T,
+    ) -> KafkaResult<Metadata> {
         self.client().fetch_metadata(topic, timeout)
     }
 
@@ -329,7 +347,11 @@ pub trait Consumer<C: ConsumerContext = DefaultConsumerContext> {
     }
 
     /// Like [`Client::fetch_group_list`].
-    fn fetch_group_list<T: Into<Timeout>>(&self, group: Option<&str>, timeout: T) -> KafkaResult<GroupList> {
+    fn fetch_group_list<T: Into<Timeout>>(
+        &self,
+        group: Option<&str>,
+        timeout: T,
+    ) -> KafkaResult<GroupList> {
         self.client().fetch_group_list(group, timeout)
     }
 

@@ -50,17 +50,20 @@ impl<'a> Call<'a> {
         }
         for reference in content.references.iter_mut().filter(|reference| reference.version == -1) {
             let latest = self.state.versions(&reference.subject, false).pop();
-            reference.version = latest.ok_or_else(|| unknown_reference(&reference.subject, -1))?.version;
+            reference.version =
+                latest.ok_or_else(|| unknown_reference(&reference.subject, -1))?.version;
         }
         let mut parsed = self.state.parse(&content)?;
         parsed.check_names()?;
         let printed = printed(&parsed);
         let normalizes = self.flag("normalize")
             || self.config_value(subject, "normalize").is_some_and(|flag| flag == true);
-        // Like Confluent's registry, this checks the default values of an Avro schema only if the request asks for normalization.
+        // Like Confluent's registry, this checks the default values of an Avro schema only if the
+        // request asks for normalization.
         if (normalizes || content.format() != Format::Avro)
             && let Err(error) = on_parser_thread(content.format(), || parsed.codec().check())
-            // Accept keywords and patterns that our validator lacks, because clients in other languages may support them.
+            // Accept keywords and patterns that our validator lacks, because clients in other
+            // languages may support them.
             && error.kind() != ErrorKind::Unsupported
         {
             return Err(error.into());
@@ -68,14 +71,18 @@ impl<'a> Call<'a> {
         match &printed {
             None => {
                 let mut compact = Vec::new();
-                append_compact(content.format().standard_text(&content.schema).as_bytes(), &mut compact);
+                append_compact(
+                    content.format().standard_text(&content.schema).as_bytes(),
+                    &mut compact,
+                );
                 content.schema = String::from_utf8(compact).map_err(ApiError::invalid_schema)?;
             }
             // Text keeps its comments. A descriptor in base64 has neither a brace nor a semicolon.
             Some(_) if !normalizes && content.schema.contains([';', '{']) => {}
             Some(text) => {
                 text.clone_into(&mut content.schema);
-                // Parse the printed text, to reject a descriptor with names that are invalid in a `.proto` file.
+                // Parse the printed text, to reject a descriptor with names that are invalid in a
+                // `.proto` file.
                 parsed = self.state.parse(&content)?;
             }
         }
@@ -102,7 +109,8 @@ impl<'a> Call<'a> {
         let SchemaRequest { content, id, version } = self.body()?;
         // Clients send 0 or −1 for none.
         let (id, version) = (id.filter(|id| *id > 0), version.filter(|version| *version > 0));
-        // Confluent's Python client caches the schema of the response, and its deserializer can read only a descriptor.
+        // Confluent's Python client caches the schema of the response, and its deserializer can
+        // read only a descriptor.
         let sent = (content.format() == Format::Protobuf).then(|| content.schema.clone());
         let describe = |entry: &Entry| -> ApiResult<Value> {
             let mut body = self.describe(entry)?;
@@ -116,15 +124,17 @@ impl<'a> Call<'a> {
         let is_meant = |entry: &Entry| {
             id.is_none_or(|id| id == entry.id) && version.is_none_or(|at| at == entry.version)
         };
-        if let Some(known) = versions.iter().rfind(|entry| is_meant(entry) && self.is_same(entry, &candidate))
+        if let Some(known) =
+            versions.iter().rfind(|entry| is_meant(entry) && self.is_same(entry, &candidate))
         {
             return Ok(Outcome::new(&describe(known)?, []));
         }
         self.check_writable(Some(subject))?;
         let is_import = self.mode_of(Some(subject)) == "IMPORT";
         let last = self.state.versions(subject, true).last().map_or(0, |entry| entry.version);
-        let next =
-            last.checked_add(1).ok_or_else(|| ApiError::not_permitted("the subject has no version left"))?;
+        let next = last
+            .checked_add(1)
+            .ok_or_else(|| ApiError::not_permitted("the subject has no version left"))?;
         match (is_import, id) {
             (true, None) => {
                 return Err(ApiError::not_permitted(format!(
@@ -132,18 +142,26 @@ impl<'a> Call<'a> {
                 )));
             }
             (false, Some(_)) => {
-                return Err(ApiError::not_permitted(format!("Subject {subject} is not in import mode")));
+                return Err(ApiError::not_permitted(format!(
+                    "Subject {subject} is not in import mode"
+                )));
             }
             (false, None) if version.is_some_and(|version| version != next) => {
-                return Err(ApiError::invalid_schema(format!("the next version of the subject is {next}")));
+                return Err(ApiError::invalid_schema(format!(
+                    "the next version of the subject is {next}"
+                )));
             }
             _ => {}
         }
-        let reasons =
-            if is_import { Vec::new() } else { self.incompatibilities(subject, &candidate, &versions)? };
+        let reasons = if is_import {
+            Vec::new()
+        } else {
+            self.incompatibilities(subject, &candidate, &versions)?
+        };
         if !reasons.is_empty() {
             let reason = format!(
-                "Schema being registered is incompatible with an earlier schema for subject \"{subject}\", details: [{}]",
+                "Schema being registered is incompatible with an earlier schema for subject \
+                 \"{subject}\", details: [{}]",
                 reasons.join("; ")
             );
             return Err(ApiError::new(409, reason));
@@ -152,7 +170,8 @@ impl<'a> Call<'a> {
         Ok(Outcome::new(&describe(&entry)?, [entry.key().record(Some(json!(entry)))]))
     }
 
-    /// Creates the next version of a subject. If the schema is already registered under another subject, its id and text are reused.
+    /// Creates the next version of a subject. If the schema is already registered under another
+    /// subject, its id and text are reused.
     fn new_entry(
         self,
         subject: &str,
@@ -173,9 +192,9 @@ impl<'a> Call<'a> {
             Some(known) if self.is_same(known, &candidate) => {
                 Ok(Entry { subject, version, deleted: false, ..known.clone() })
             }
-            Some(Entry { id, .. }) => {
-                Err(ApiError::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
-            }
+            Some(Entry { id, .. }) => Err(ApiError::not_permitted(format!(
+                "Overwrite new schema with id {id} is not permitted."
+            ))),
             None => Ok(Entry {
                 subject,
                 version,
@@ -192,7 +211,8 @@ impl<'a> Call<'a> {
 
     pub(super) fn check(self, subject: &str, version: Option<&str>) -> ApiResult<Value> {
         let request: SchemaRequest = self.body()?;
-        let versions = match version.map(|version| (version, self.version(subject, version, false))) {
+        let versions = match version.map(|version| (version, self.version(subject, version, false)))
+        {
             None => self.state.versions(subject, false),
             Some((_, Ok(entry))) => vec![entry],
             Some((version, Err(_))) if is_latest(version) => Vec::new(),
@@ -210,7 +230,8 @@ impl<'a> Call<'a> {
         Ok(body)
     }
 
-    /// Checks the candidate at the subject's compatibility level. Returns why it conflicts with the newest incompatible version.
+    /// Checks the candidate at the subject's compatibility level. Returns why it conflicts with the
+    /// newest incompatible version.
     fn incompatibilities(
         self,
         subject: &str,
@@ -223,23 +244,28 @@ impl<'a> Call<'a> {
         let mut reasons = Vec::new();
         for Entry { version, content, .. } in versions.iter().rev().take(level.versions) {
             if started_at.elapsed() > CHECK_TIMEOUT {
-                reasons.push(format!("undecidable: the subject has too many versions for the level {name}"));
+                reasons.push(format!(
+                    "undecidable: the subject has too many versions for the level {name}"
+                ));
                 break;
             }
             let earlier = self.state.parse(content).map_err(|error| {
-                ApiError::new(error.code, format!("cannot compare with version {version}: {}", error.message))
+                ApiError::new(
+                    error.code,
+                    format!("cannot compare with version {version}: {}", error.message),
+                )
             })?;
             if level.is_backward {
                 let found = can_read(&candidate.parsed, &earlier).into_iter();
-                reasons.extend(
-                    found.map(|reason| format!("the new schema cannot read version {version} {reason}")),
-                );
+                reasons.extend(found.map(|reason| {
+                    format!("the new schema cannot read version {version} {reason}")
+                }));
             }
             if level.is_forward {
                 let found = can_read(&earlier, &candidate.parsed).into_iter();
-                reasons.extend(
-                    found.map(|reason| format!("version {version} cannot read the new schema {reason}")),
-                );
+                reasons.extend(found.map(|reason| {
+                    format!("version {version} cannot read the new schema {reason}")
+                }));
             }
             if !reasons.is_empty() {
                 break;
@@ -271,7 +297,10 @@ impl<'a> Call<'a> {
         };
         self.check_unused(subject, Some(entry.version))?;
         let last_id = is_permanent.then(|| self.state.last_id_record());
-        Ok(Outcome::new(&entry.version.into(), last_id.into_iter().chain([entry.key().record(value)])))
+        Ok(Outcome::new(
+            &entry.version.into(),
+            last_id.into_iter().chain([entry.key().record(value)]),
+        ))
     }
 
     pub(super) fn delete_subject(self, subject: &str) -> ApiResult<Outcome> {
@@ -309,11 +338,13 @@ impl<'a> Call<'a> {
         Ok(Outcome::new(&deleted.iter().map(|entry| entry.version).collect(), records))
     }
 
-    /// Fails if another schema refers to this version, or to any version of the subject if `version` is `None`.
+    /// Fails if another schema refers to this version, or to any version of the subject if
+    /// `version` is `None`.
     fn check_unused(self, subject: &str, version: Option<i32>) -> ApiResult<()> {
         let mut references = self.state.entries(false).flat_map(|entry| &entry.content.references);
-        let used = references
-            .find(|to| to.subject == subject && version.is_none_or(|version| version == to.version));
+        let used = references.find(|to| {
+            to.subject == subject && version.is_none_or(|version| version == to.version)
+        });
         let Some(Reference { version, .. }) = used else { return Ok(()) };
         let key = format!("{{magic=1,keytype=SCHEMA,subject={subject},version={version}}}");
         Err(ApiError::new(42206, format!("One or more references exist to the schema {key}.")))

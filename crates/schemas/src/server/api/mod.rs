@@ -1,4 +1,5 @@
-//! The endpoints of the REST API. Each is a function of the state and the request, and changes nothing itself.
+//! The endpoints of the REST API. Each is a function of the state and the request, and changes
+//! nothing itself.
 
 mod changes;
 mod reads;
@@ -53,7 +54,9 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         ("GET", ["schemas", "ids", id, "schema"]) => {
             return call.text(call.with_id(id)?[0]).map(Outcome::text);
         }
-        ("GET", ["schemas", "ids", id, "subjects"]) => call.subjects_of(call.with_id(id)?.into_iter()),
+        ("GET", ["schemas", "ids", id, "subjects"]) => {
+            call.subjects_of(call.with_id(id)?.into_iter())
+        }
         ("GET", ["schemas", "ids", id, "versions"]) => call.versions_of(call.with_id(id)?),
         ("GET", ["schemas", "guids", guid]) => call.schema(call.with_guid(guid)?)?,
         ("GET", ["schemas", "guids", guid, "ids"]) => {
@@ -61,7 +64,9 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         }
         ("GET", ["subjects"]) => call.subjects_of(call.with_prefix()),
         ("GET", ["subjects", subject, "versions"]) => call.version_numbers(subject)?,
-        ("GET", ["subjects", subject, "metadata"]) => call.describe(call.latest_with_metadata(subject)?)?,
+        ("GET", ["subjects", subject, "metadata"]) => {
+            call.describe(call.latest_with_metadata(subject)?)?
+        }
         ("GET", ["subjects", subject, "versions", version, rest @ ..]) => {
             let entry = call.version(subject, version, call.flag("deleted"))?;
             match rest {
@@ -77,7 +82,9 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         ("DELETE", ["subjects", subject, "versions", version]) => {
             return call.delete_version(subject, version);
         }
-        ("POST", ["compatibility", "subjects", subject, "versions", version @ ..]) if version.len() < 2 => {
+        ("POST", ["compatibility", "subjects", subject, "versions", version @ ..])
+            if version.len() < 2 =>
+        {
             call.check(subject, version.first().copied())?
         }
         (_, ["config", subject @ ..]) if subject.len() < 2 => {
@@ -86,7 +93,8 @@ pub(super) fn respond(state: &State, request: &ApiRequest) -> ApiResult<Outcome>
         (_, ["mode", subject @ ..]) if subject.len() < 2 => {
             return call.mode(method, subject.first().copied());
         }
-        // This includes `/associations`. When it is missing, serializers derive the subject from the topic.
+        // This includes `/associations`. When it is missing, serializers derive the subject from
+        // the topic.
         _ => return Err(ApiError::unknown_path()),
     };
     Ok(Outcome::new(&body, []))
@@ -133,15 +141,16 @@ impl<'a> Call<'a> {
             _ if is_latest(version) => None,
             _ => {
                 let reason = format!(
-                    "The specified version '{version}' is not a valid version id. Allowed values are between \
-                     [1, 2^31-1] and the string \"latest\""
+                    "The specified version '{version}' is not a valid version id. Allowed values \
+                     are between [1, 2^31-1] and the string \"latest\""
                 );
                 return Err(ApiError::new(42202, reason));
             }
         };
         let versions = self.subject(subject, with_deleted)?;
-        let found =
-            versions.into_iter().rfind(|entry| number.is_none_or(|number: i32| number == entry.version));
+        let found = versions
+            .into_iter()
+            .rfind(|entry| number.is_none_or(|number: i32| number == entry.version));
         found.ok_or_else(|| ApiError::unknown_version(version))
     }
 }
@@ -152,8 +161,9 @@ fn is_latest(version: &str) -> bool {
 
 fn check_subject(subject: &str) -> ApiResult<()> {
     if subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control) {
-        let reason =
-            format!("invalid subject: use up to {MAX_SUBJECT_BYTES} bytes, without control characters");
+        let reason = format!(
+            "invalid subject: use up to {MAX_SUBJECT_BYTES} bytes, without control characters"
+        );
         return Err(ApiError::new(42208, reason));
     }
     Ok(())

@@ -12,31 +12,45 @@ use crate::server::error::{ApiError, ApiResult};
 use crate::server::state::Entry;
 
 impl<'a> Call<'a> {
-    /// Returns all versions with an id, including deleted ones, because their records must stay readable. There is at least one.
+    /// Returns all versions with an id, including deleted ones, because their records must stay
+    /// readable. There is at least one.
     pub(super) fn with_id(self, id: &str) -> ApiResult<Vec<&'a Entry>> {
         let id: i32 = id.parse().map_err(|_| ApiError::unknown_path())?;
         let found: Vec<_> = self.state.entries(true).filter(|entry| entry.id == id).collect();
-        if found.is_empty() { Err(ApiError::new(40403, format!("Schema {id} not found"))) } else { Ok(found) }
+        if found.is_empty() {
+            Err(ApiError::new(40403, format!("Schema {id} not found")))
+        } else {
+            Ok(found)
+        }
     }
 
     pub(super) fn with_guid(self, guid: &str) -> ApiResult<&'a Entry> {
-        let found = self.state.entries(true).find(|entry| self.state.guid(entry).eq_ignore_ascii_case(guid));
+        let found = self
+            .state
+            .entries(true)
+            .find(|entry| self.state.guid(entry).eq_ignore_ascii_case(guid));
         found.ok_or_else(|| ApiError::new(40403, format!("Schema {guid} not found")))
     }
 
     pub(super) fn with_prefix(self) -> impl Iterator<Item = &'a Entry> {
         let prefix = self.parameters("subjectPrefix").next().unwrap_or_default();
-        // These prefixes select all contexts or the default context. This registry has only the default one.
+        // These prefixes select all contexts or the default context. This registry has only the
+        // default one.
         let prefix = prefix.strip_prefix(":*:").or(prefix.strip_prefix(":.:")).unwrap_or(prefix);
         self.state.entries(true).filter(move |entry| entry.subject.starts_with(prefix))
     }
 
     fn is_listed(self, entry: &Entry) -> bool {
-        if self.flag("deletedOnly") { entry.deleted } else { !entry.deleted || self.flag("deleted") }
+        if self.flag("deletedOnly") {
+            entry.deleted
+        } else {
+            !entry.deleted || self.flag("deleted")
+        }
     }
 
     pub(super) fn schemas(self) -> ApiResult<Value> {
-        let mut entries: Vec<_> = self.with_prefix().filter(|entry| self.is_listed(entry)).collect();
+        let mut entries: Vec<_> =
+            self.with_prefix().filter(|entry| self.is_listed(entry)).collect();
         if self.flag("latestOnly") {
             entries.reverse();
             entries.dedup_by_key(|entry| &entry.subject);
@@ -66,7 +80,8 @@ impl<'a> Call<'a> {
 
     pub(super) fn latest_with_metadata(self, subject: &str) -> ApiResult<&'a Entry> {
         let has_all = |entry: &&Entry| {
-            let properties = entry.content.metadata.as_ref().and_then(|metadata| metadata.get("properties"));
+            let properties =
+                entry.content.metadata.as_ref().and_then(|metadata| metadata.get("properties"));
             let mut wanted = self.parameters("key").zip(self.parameters("value"));
             wanted.all(|(key, value)| properties.is_some_and(|properties| properties[key] == value))
         };
@@ -88,7 +103,8 @@ impl<'a> Call<'a> {
         self.state.entries(false).filter(refers).map(|entry| entry.id).collect()
     }
 
-    /// Returns the text of a schema. With `format=serialized`, Protobuf is its descriptor in base64.
+    /// Returns the text of a schema. With `format=serialized`, Protobuf is its descriptor in
+    /// base64.
     pub(super) fn text(self, entry: &Entry) -> ApiResult<String> {
         if entry.content.format() == Format::Protobuf
             && self.parameters("format").any(|format| format == "serialized")

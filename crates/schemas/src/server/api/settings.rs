@@ -9,7 +9,8 @@ use crate::server::state::{Key, settings_record};
 
 const LEVEL: &str = "compatibilityLevel";
 const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
-/// Settings that are refused. They would change the results of other requests, so ignoring them would mislead a test.
+/// Settings that are refused. They would change the results of other requests, so ignoring them
+/// would mislead a test.
 const UNSUPPORTED: [&str; 7] = [
     "alias",
     "compatibilityGroup",
@@ -39,7 +40,10 @@ impl<'a> Call<'a> {
 
     pub(super) fn mode_of(self, subject: Option<&str>) -> &'a str {
         let of = |subject| {
-            self.state.setting(mode_key, subject, "mode").and_then(Value::as_str).unwrap_or(MODES[0])
+            self.state
+                .setting(mode_key, subject, "mode")
+                .and_then(Value::as_str)
+                .unwrap_or(MODES[0])
         };
         if of(None) == "READONLY_OVERRIDE" { of(None) } else { of(subject) }
     }
@@ -48,19 +52,22 @@ impl<'a> Call<'a> {
         if !self.mode_of(subject).starts_with("READONLY") {
             return Ok(());
         }
-        let name = subject.map_or_else(|| "The registry".to_owned(), |subject| format!("Subject {subject}"));
+        let name = subject
+            .map_or_else(|| "The registry".to_owned(), |subject| format!("Subject {subject}"));
         Err(ApiError::not_permitted(format!("{name} is in read-only mode")))
     }
 
     pub(super) fn config(self, method: &str, subject: Option<&str>) -> ApiResult<Outcome> {
         let key = config_key(subject.map(str::to_owned));
         let own = self.state.settings.get(&key);
-        let mut current = own.or(self.state.settings.get(&config_key(None))).cloned().unwrap_or_default();
+        let mut current =
+            own.or(self.state.settings.get(&config_key(None))).cloned().unwrap_or_default();
         current.insert(LEVEL.to_owned(), self.level_of(subject).into());
         match (method, subject.filter(|_| own.is_none())) {
             ("GET", Some(subject)) if !self.flag("defaultToGlobal") => {
-                let reason =
-                    format!("Subject '{subject}' does not have subject-level compatibility configured");
+                let reason = format!(
+                    "Subject '{subject}' does not have subject-level compatibility configured"
+                );
                 Err(ApiError::new(40408, reason))
             }
             ("GET", _) => Ok(Outcome::new(&current.into(), [])),
@@ -72,10 +79,13 @@ impl<'a> Call<'a> {
             ("PUT", _) => {
                 subject.into_iter().try_for_each(check_subject)?;
                 self.check_writable(subject)?;
-                let (changes, mut values) = (self.config_changes()?, own.cloned().unwrap_or_default());
+                let (changes, mut values) =
+                    (self.config_changes()?, own.cloned().unwrap_or_default());
                 for (name, value) in &changes {
-                    values
-                        .insert(if name == "compatibility" { LEVEL } else { name }.to_owned(), value.clone());
+                    values.insert(
+                        if name == "compatibility" { LEVEL } else { name }.to_owned(),
+                        value.clone(),
+                    );
                 }
                 Ok(Outcome::new(&changes.into(), [settings_record(&key, subject, values)]))
             }
@@ -85,8 +95,9 @@ impl<'a> Call<'a> {
 
     fn config_changes(self) -> ApiResult<Map<String, Value>> {
         let mut changes: Map<String, Value> = self.body()?;
-        if let Some(name) =
-            UNSUPPORTED.iter().find(|name| changes.get(**name).is_some_and(|value| !value.is_null()))
+        if let Some(name) = UNSUPPORTED
+            .iter()
+            .find(|name| changes.get(**name).is_some_and(|value| !value.is_null()))
         {
             return Err(ApiError::new(
                 422,
@@ -94,12 +105,13 @@ impl<'a> Call<'a> {
             ));
         }
         changes.retain(|name, value| {
-            (name == "compatibility" && !value.is_null()) || (name == "normalize" && value.is_boolean())
+            (name == "compatibility" && !value.is_null())
+                || (name == "normalize" && value.is_boolean())
         });
         if let Some(level) = changes.get_mut("compatibility") {
             let name = level.as_str().unwrap_or_default().to_ascii_uppercase();
-            let invalid = "Invalid compatibility level. Valid values are none, backward, forward, full, \
-                           backward_transitive, forward_transitive, and full_transitive";
+            let invalid = "Invalid compatibility level. Valid values are none, backward, forward, \
+                full, backward_transitive, forward_transitive, and full_transitive";
             Level::parse(&name).ok_or_else(|| ApiError::new(42203, invalid))?;
             *level = name.into();
         }
@@ -119,16 +131,23 @@ impl<'a> Call<'a> {
             ("DELETE", None) => Ok(Outcome::new(&current, [key.record(None)])),
             ("PUT", _) => {
                 subject.into_iter().try_for_each(check_subject)?;
-                let mode = self.body::<Value>()?["mode"].as_str().unwrap_or_default().to_ascii_uppercase();
+                let mode =
+                    self.body::<Value>()?["mode"].as_str().unwrap_or_default().to_ascii_uppercase();
                 if !MODES.contains(&mode.as_str()) {
                     return Err(ApiError::new(
                         42204,
                         format!("Invalid mode. Valid values are {}", MODES.join(", ")),
                     ));
                 }
-                let has_schemas =
-                    self.state.entries(false).any(|entry| subject.is_none_or(|name| name == entry.subject));
-                if mode == "IMPORT" && self.mode_of(subject) != mode && has_schemas && !self.flag("force") {
+                let has_schemas = self
+                    .state
+                    .entries(false)
+                    .any(|entry| subject.is_none_or(|name| name == entry.subject));
+                if mode == "IMPORT"
+                    && self.mode_of(subject) != mode
+                    && has_schemas
+                    && !self.flag("force")
+                {
                     return Err(ApiError::not_permitted(
                         "Cannot import since found existing subjects: set force=true",
                     ));

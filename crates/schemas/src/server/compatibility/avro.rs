@@ -1,4 +1,5 @@
-//! Avro: the rules of "Schema Resolution" in its specification. As in Java's library, logical types are ignored.
+//! Avro: the rules of "Schema Resolution" in its specification. As in Java's library, logical types
+//! are ignored.
 
 use std::collections::{HashMap, HashSet};
 use std::ptr;
@@ -39,21 +40,27 @@ impl<'a> AvroCheck<'a> {
     fn compare(&mut self, reader: &'a Node, writer: &'a Node) -> bool {
         let (readers, writers) = (self.reader, self.writer);
         self.descend(|check| match (&reader.kind, &writer.kind) {
-            (_, Kind::Union(branches)) => each(branches, |branch| check.compare(reader, &writers[*branch])),
+            (_, Kind::Union(branches)) => {
+                each(branches, |branch| check.compare(reader, &writers[*branch]))
+            }
             (Kind::Union(branches), _) => {
                 check.spend(branches.len());
                 let mut fitting =
                     readers.branches(reader).filter(|branch| schema_fit(writer, branch).is_some());
                 let Some(first) = fitting.next() else {
-                    return check
-                        .refuse(format!("the reader's union has no branch for {}", describe(writer)));
+                    return check.refuse(format!(
+                        "the reader's union has no branch for {}",
+                        describe(writer)
+                    ));
                 };
                 fitting.any(|branch| check.attempt(|check| check.compare(branch, writer)))
                     || check.compare(first, writer)
             }
-            _ if schema_fit(writer, reader).is_none() => {
-                check.refuse(format!("the reader's {} cannot read {}", describe(reader), describe(writer)))
-            }
+            _ if schema_fit(writer, reader).is_none() => check.refuse(format!(
+                "the reader's {} cannot read {}",
+                describe(reader),
+                describe(writer)
+            )),
             (Kind::Array(reader), Kind::Array(writer)) | (Kind::Map(reader), Kind::Map(writer)) => {
                 check.at("*", |check| check.compare(&readers[*reader], &writers[*writer]))
             }
@@ -64,9 +71,8 @@ impl<'a> AvroCheck<'a> {
             (Kind::Enum { symbols, default: None }, Kind::Enum { symbols: written, .. }) => {
                 check.symbols(&reader.name, symbols, written)
             }
-            (Kind::Fixed(reader), Kind::Fixed(writer)) if reader != writer => {
-                check.refuse(format!("the reader expects {reader} bytes, and the writer has {writer}"))
-            }
+            (Kind::Fixed(reader), Kind::Fixed(writer)) if reader != writer => check
+                .refuse(format!("the reader expects {reader} bytes, and the writer has {writer}")),
             _ => true,
         })
     }
@@ -75,24 +81,30 @@ impl<'a> AvroCheck<'a> {
         self.spend(reader.len() + writer.len());
         let known: HashSet<_> = reader.iter().collect();
         writer.iter().find(|symbol| !known.contains(symbol)).is_none_or(|symbol| {
-            self.refuse(format!("the reader's enum {name} has neither the symbol {symbol} nor a default"))
+            self.refuse(format!(
+                "the reader's enum {name} has neither the symbol {symbol} nor a default"
+            ))
         })
     }
 
     fn fields(&mut self, reader: &'a [Field], writer: &'a [Field]) -> bool {
         let (readers, writers) = (self.reader, self.writer);
-        let written: HashMap<_, _> = writer.iter().map(|field| (&field.name, &writers[field.node])).collect();
+        let written: HashMap<_, _> =
+            writer.iter().map(|field| (&field.name, &writers[field.node])).collect();
         self.spend(written.len() + reader.len())
             && each(reader, |field| {
-                let mut found =
-                    [&field.name].into_iter().chain(&field.aliases).filter_map(|name| written.get(name));
+                let mut found = [&field.name]
+                    .into_iter()
+                    .chain(&field.aliases)
+                    .filter_map(|name| written.get(name));
                 self.at(&field.name, |check| match (found.next(), found.next()) {
                     (Some(writer), None) => check.compare(&readers[field.node], writer),
-                    (Some(_), Some(_)) => {
-                        check.refuse("the field's name and aliases match several fields of the writer")
-                    }
+                    (Some(_), Some(_)) => check
+                        .refuse("the field's name and aliases match several fields of the writer"),
                     (None, _) if field.default.is_some() => true,
-                    (None, _) => check.refuse("the reader's field has no default, and the writer lacks it"),
+                    (None, _) => {
+                        check.refuse("the reader's field has no default, and the writer lacks it")
+                    }
                 })
             })
     }

@@ -1,4 +1,5 @@
-//! Whether a schema can read the data of another one. Each format has one `can_read`, and `walk.rs` has what they share.
+//! Whether a schema can read the data of another one. Each format has one `can_read`, and `walk.rs`
+//! has what they share.
 
 mod avro;
 mod json;

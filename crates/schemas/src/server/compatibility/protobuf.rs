@@ -1,4 +1,5 @@
-//! Protobuf: fields are compared by their numbers. Their names, and the values of enums, are not in the data.
+//! Protobuf: fields are compared by their numbers. Their names, and the values of enums, are not in
+//! the data.
 
 use std::collections::HashSet;
 
@@ -11,7 +12,8 @@ pub(super) fn can_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<
     ProtobufCheck(Walk::default()).run(|check| {
         let (ours, theirs) = (reader.package_name(), writer.package_name());
         if ours != theirs {
-            return check.refuse(format!("the reader's package is `{ours}`, and the writer's `{theirs}`"));
+            return check
+                .refuse(format!("the reader's package is `{ours}`, and the writer's `{theirs}`"));
         }
         each(writer.messages(), |message| check.declared(reader, &message))
     })
@@ -31,13 +33,16 @@ impl Check for ProtobufCheck {
 impl ProtobufCheck {
     /// Compares a message of the writer's file, and those within it. A record can have any of them.
     fn declared(&mut self, file: &FileDescriptor, writer: &MessageDescriptor) -> bool {
-        self.at(writer.name(), |check| match file.parent_pool().get_message_by_name(writer.full_name()) {
-            _ if writer.is_map_entry() => true,
-            None => check.refuse("the reader lacks this message"),
-            Some(reader) => {
-                check.message(&reader, writer)
-                    & check
-                        .descend(|check| each(writer.child_messages(), |child| check.declared(file, &child)))
+        self.at(writer.name(), |check| {
+            match file.parent_pool().get_message_by_name(writer.full_name()) {
+                _ if writer.is_map_entry() => true,
+                None => check.refuse("the reader lacks this message"),
+                Some(reader) => {
+                    check.message(&reader, writer)
+                        & check.descend(|check| {
+                            each(writer.child_messages(), |child| check.declared(file, &child))
+                        })
+                }
             }
         })
     }
@@ -46,13 +51,15 @@ impl ProtobufCheck {
         self.assume(writer.full_name().to_owned(), |check| {
             check.spend(reader.fields().len() + writer.fields().len());
             let added = reader.fields().filter(|field| writer.get_field(field.number()).is_none());
-            each(writer.fields(), |field| check.at(field.name(), |check| check.field(reader, &field)))
-                & each(added.filter(FieldDescriptor::is_required), |field| {
-                    check.at(field.name(), |check| {
-                        check.refuse("the reader requires a field that the writer lacks")
-                    })
+            each(writer.fields(), |field| {
+                check.at(field.name(), |check| check.field(reader, &field))
+            }) & each(added.filter(FieldDescriptor::is_required), |field| {
+                check.at(field.name(), |check| {
+                    check.refuse("the reader requires a field that the writer lacks")
                 })
-                & each(reader.oneofs(), |oneof| check.at(oneof.name(), |check| check.oneof(&oneof, writer)))
+            }) & each(reader.oneofs(), |oneof| {
+                check.at(oneof.name(), |check| check.oneof(&oneof, writer))
+            })
         })
     }
 
@@ -74,7 +81,10 @@ impl ProtobufCheck {
         match (reader.kind(), writer.kind()) {
             (Kind::Message(ours), Kind::Message(theirs)) if reader.is_map() && writer.is_map() => {
                 self.kind(&ours.map_entry_key_field().kind(), &theirs.map_entry_key_field().kind())
-                    & self.kind(&ours.map_entry_value_field().kind(), &theirs.map_entry_value_field().kind())
+                    & self.kind(
+                        &ours.map_entry_value_field().kind(),
+                        &theirs.map_entry_value_field().kind(),
+                    )
             }
             _ if reader.is_map() != writer.is_map() => {
                 self.refuse("the field is a map in only one of the schemas")
@@ -94,30 +104,43 @@ impl ProtobufCheck {
 
     fn kind(&mut self, reader: &Kind, writer: &Kind) -> bool {
         match (reader, writer) {
-            (Kind::Message(reader), Kind::Message(writer)) if reader.full_name() == writer.full_name() => {
+            (Kind::Message(reader), Kind::Message(writer))
+                if reader.full_name() == writer.full_name() =>
+            {
                 self.message(reader, writer)
             }
             _ if family(reader).is_some() && family(reader) == family(writer) => true,
-            _ => self.refuse(format!("the reader's {} cannot read {}", type_name(reader), type_name(writer))),
+            _ => self.refuse(format!(
+                "the reader's {} cannot read {}",
+                type_name(reader),
+                type_name(writer)
+            )),
         }
     }
 
     /// A reader keeps only one field of a oneof. So the writer must not be able to set two of them.
     fn oneof(&mut self, reader: &OneofDescriptor, writer: &MessageDescriptor) -> bool {
         let written = reader.fields().filter_map(|field| writer.get_field(field.number()));
-        let choices: HashSet<_> = written.map(|field| oneof_name(&field).ok_or(field.number())).collect();
-        choices.len() < 2 || self.refuse("the reader's oneof has fields that the writer can set together")
+        let choices: HashSet<_> =
+            written.map(|field| oneof_name(&field).ok_or(field.number())).collect();
+        choices.len() < 2
+            || self.refuse("the reader's oneof has fields that the writer can set together")
     }
 }
 
 fn oneof_name(field: &FieldDescriptor) -> Option<String> {
-    field.containing_oneof().filter(|oneof| !oneof.is_synthetic()).map(|oneof| oneof.name().to_owned())
+    field
+        .containing_oneof()
+        .filter(|oneof| !oneof.is_synthetic())
+        .map(|oneof| oneof.name().to_owned())
 }
 
 /// Returns a type that stands for all scalars with the same encoding.
 fn family(kind: &Kind) -> Option<Kind> {
     Some(match kind {
-        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => Kind::Int64,
+        Kind::Int32 | Kind::Int64 | Kind::Uint32 | Kind::Uint64 | Kind::Bool | Kind::Enum(_) => {
+            Kind::Int64
+        }
         Kind::Sint32 | Kind::Sint64 => Kind::Sint64,
         Kind::String | Kind::Bytes => Kind::Bytes,
         Kind::Fixed32 | Kind::Sfixed32 => Kind::Fixed32,

@@ -38,7 +38,8 @@ impl fmt::Display for Reason {
 pub(super) struct Walk<Pair> {
     path: Vec<String>,
     reasons: Vec<Reason>,
-    /// The pairs that are compatible, or taken to be while their comparison runs, each with its number.
+    /// The pairs that are compatible, or taken to be while their comparison runs, each with its
+    /// number.
     assumed: HashMap<Pair, usize>,
     depth: usize,
     steps: usize,
@@ -62,7 +63,8 @@ impl<Pair> Default for Walk<Pair> {
     }
 }
 
-/// A check of one format. Its comparisons return whether they have passed; each one that fails adds a reason.
+/// A check of one format. Its comparisons return whether they have passed; each one that fails adds
+/// a reason.
 pub(super) trait Check: Sized {
     type Pair: Eq + Hash;
 
@@ -76,7 +78,11 @@ pub(super) trait Check: Sized {
     fn refuse_as(&mut self, is_undecidable: bool, text: impl Into<String>) -> bool {
         let walk = self.walk();
         if walk.reasons.len() < MAX_REASONS {
-            walk.reasons.push(Reason { path: walk.path.join("/"), text: text.into(), is_undecidable });
+            walk.reasons.push(Reason {
+                path: walk.path.join("/"),
+                text: text.into(),
+                is_undecidable,
+            });
         }
         false
     }

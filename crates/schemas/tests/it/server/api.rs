@@ -64,7 +64,8 @@ async fn schema_server_01_responses_and_error_codes() {
     for line in CONVERSATION.trim().lines() {
         let (request, expected) = line.split_once(" => ").unwrap();
         let (request, body) = request.split_at(request.find(" {").unwrap_or(request.len()));
-        let (response, expected) = (rest.raw(request, "", body).await, expected.parse::<Value>().unwrap());
+        let (response, expected) =
+            (rest.raw(request, "", body).await, expected.parse::<Value>().unwrap());
         let is_expected = match expected.as_object() {
             Some(fields) => fields.iter().all(|(name, value)| response[name] == *value),
             None => *response.get("error_code").unwrap_or(&response) == expected,
@@ -84,18 +85,23 @@ async fn schema_server_02_spellings_of_avro_have_one_id() {
     assert_eq!(rest.register("two", "AVRO", &second.replace("x ", "x")).await, 2);
     let stored = rest.get("/schemas/ids/1").await;
     assert_eq!(stored["schema"], first.replace(", ", ",").replace(": ", ":"));
-    assert_eq!(rest.get(&format!("/schemas/guids/{}", stored["guid"].as_str().unwrap())).await, stored);
+    assert_eq!(
+        rest.get(&format!("/schemas/guids/{}", stored["guid"].as_str().unwrap())).await,
+        stored
+    );
 }
 
 /// Each comment is tried between each two tokens. Clients in other languages need plain JSON.
 #[tokio::test]
 async fn schema_server_10_avro_is_stored_without_its_comments() {
     let (_cluster, rest) = start().await;
-    let comments = ["// a \"b\n", "// a\r\n", "// a\r", "/* a \" // \\*/", "/** é\n */", "/*/ */", "// /*\n"];
+    let comments =
+        ["// a \"b\n", "// a\r\n", "// a\r", "/* a \" // \\*/", "/** é\n */", "/*/ */", "// /*\n"];
     for (index, comment) in comments.iter().enumerate() {
         let size = (index + 1).to_string();
-        let tokens =
-            format!(r#"{{ "type" : "fixed" , "name" : "F" , "doc" : "\"//a/*b*/\\" , "size" : {size} }}"#);
+        let tokens = format!(
+            r#"{{ "type" : "fixed" , "name" : "F" , "doc" : "\"//a/*b*/\\" , "size" : {size} }}"#
+        );
         let (subject, plain) = (format!("s{size}"), tokens.replace(' ', ""));
         let commented = format!(" {tokens} ").replace(' ', comment);
         assert_eq!(rest.register(&subject, "AVRO", &commented).await, index + 1, "{commented}");
@@ -180,7 +186,10 @@ async fn schema_server_02_descriptor_is_printed_as_its_text() {
         assert_eq!(of_text.get("/schemas/ids/1").await["schema"], commented);
         let descriptor = of_text.get("/schemas/ids/1?format=serialized").await;
         for rest in [&of_text, &of_descriptor] {
-            assert_eq!(rest.register("s", "PROTOBUF", descriptor["schema"].as_str().unwrap()).await, 1);
+            assert_eq!(
+                rest.register("s", "PROTOBUF", descriptor["schema"].as_str().unwrap()).await,
+                1
+            );
         }
         assert_eq!(of_descriptor.get("/schemas/ids/1").await["schema"].as_str().unwrap(), text);
     }
@@ -208,5 +217,11 @@ async fn schema_server_07_delay_slows_each_request() {
 async fn cluster_without_the_option_has_no_registry() {
     let cluster = EmbeddedCluster::builder().brokers(1).start().await.unwrap();
     assert_eq!((cluster.schema_registry_url(), cluster.partition_count("_schemas")), (None, None));
-    assert!(cluster.black_hole_schema_registry().unwrap_err().to_string().contains("has no schema registry"));
+    assert!(
+        cluster
+            .black_hole_schema_registry()
+            .unwrap_err()
+            .to_string()
+            .contains("has no schema registry")
+    );
 }

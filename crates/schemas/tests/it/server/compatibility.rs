@@ -1,4 +1,5 @@
-//! The rules of compatibility. In the tables, each line has the writer, the reader, and `ok` or a part of the reason.
+//! The rules of compatibility. In the tables, each line has the writer, the reader, and `ok` or a
+//! part of the reason.
 
 use serde_json::{Value, json};
 
@@ -94,11 +95,16 @@ async fn schema_server_05_rules_of_each_format() {
     };
     for (format, table) in [("AVRO", AVRO), ("PROTOBUF", PROTOBUF), ("JSON", JSON)] {
         for (number, line) in table.trim().lines().enumerate() {
-            let (cells, subject): (Vec<_>, _) = (line.split(" | ").collect(), format!("{format}{number}"));
+            let (cells, subject): (Vec<_>, _) =
+                (line.split(" | ").collect(), format!("{format}{number}"));
             let id = rest.register(&subject, format, &expand(cells[0])).await;
             let verdict = verdict(&rest, &subject, format, &expand(cells[1])).await;
             assert!(id.is_i64() && verdict.contains(cells[2]), "{line}: {id} {verdict}");
-            assert_eq!(verdict.contains("undecidable"), cells[2] == "undecidable", "{line}: {verdict}");
+            assert_eq!(
+                verdict.contains("undecidable"),
+                cells[2] == "undecidable",
+                "{line}: {verdict}"
+            );
         }
     }
 }
@@ -169,7 +175,8 @@ async fn schema_server_05_change_within_a_reference_counts() {
             let references = [json!({ "name": name, "subject": subject, "version": -1 })];
             let body = json!({ "schemaType": format, "schema": outer, "references": references });
             codes.push(
-                rest.send(&format!("POST /subjects/{format}/versions"), &body).await["error_code"].take(),
+                rest.send(&format!("POST /subjects/{format}/versions"), &body).await["error_code"]
+                    .take(),
             );
         }
         assert_eq!(json!(codes), json!([null, 409]), "{format}");
@@ -191,10 +198,15 @@ impl Dice {
 
     fn value(&mut self, depth: usize) -> Value {
         match self.below(if depth == 0 { 1 } else { 3 }) {
-            0 => self
-                .pick(json!([null, true, 0, 1, 1.0, 2, 3, 1.5, -1, "", "a", "ab", "b"]).as_array().unwrap()),
+            0 => self.pick(
+                json!([null, true, 0, 1, 1.0, 2, 3, 1.5, -1, "", "a", "ab", "b"])
+                    .as_array()
+                    .unwrap(),
+            ),
             1 => (0..self.below(4)).map(|_| self.value(depth - 1)).collect(),
-            _ => (0..self.below(4)).map(|_| (self.pick(&["a", "b", "ab"]), self.value(depth - 1))).collect(),
+            _ => (0..self.below(4))
+                .map(|_| (self.pick(&["a", "b", "ab"]), self.value(depth - 1)))
+                .collect(),
         }
     }
 
@@ -213,7 +225,8 @@ impl Dice {
     fn keyword(&mut self, depth: usize) -> (&'static str, Value) {
         let types = ["null", "boolean", "integer", "number", "string", "array", "object", "object"];
         let limits = ["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"];
-        let sizes = ["minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"];
+        let sizes =
+            ["minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"];
         let name = self.pick(&["a", "b"]);
         match self.below(if depth == 0 { 9 } else { 19 }) {
             0 | 1 => ("type", json!(self.pick(&types))),
@@ -230,9 +243,10 @@ impl Dice {
             8 => (self.pick(&["additionalProperties", "additionalItems"]), json!(false)),
             9 | 10 => ("properties", json!({ name: self.part(depth) })),
             11 => ("patternProperties", json!({ name: self.part(depth) })),
-            12 => {
-                (self.pick(&["items", "additionalProperties", "contains", "propertyNames"]), self.part(depth))
-            }
+            12 => (
+                self.pick(&["items", "additionalProperties", "contains", "propertyNames"]),
+                self.part(depth),
+            ),
             13 => ("items", json!([self.part(depth)])),
             14 => (self.pick(&["not", "not", "if", "then"]), self.schema(depth - 1)),
             15 => ("dependencies", json!({ name: self.schema(depth - 1) })),
@@ -250,18 +264,23 @@ impl Dice {
         };
         let keyword = self.pick(&keywords.keys().cloned().collect::<Vec<_>>());
         match (self.below(4), &*keyword, &mut keywords[&keyword]) {
-            (1.., "anyOf" | "oneOf" | "allOf" | "items", Value::Array(parts)) => self.change(&mut parts[0]),
+            (1.., "anyOf" | "oneOf" | "allOf" | "items", Value::Array(parts)) => {
+                self.change(&mut parts[0])
+            }
             (1.., "properties" | "patternProperties", Value::Object(parts)) => {
                 parts.values_mut().for_each(|part| self.change(part));
             }
-            (1.., "not" | "items" | "additionalProperties" | "contains" | "if", part) => self.change(part),
+            (1.., "not" | "items" | "additionalProperties" | "contains" | "if", part) => {
+                self.change(part)
+            }
             (0 | 1, ..) => drop(keywords.remove(&keyword)),
             _ => keywords.extend([self.keyword(1)].map(|(name, value)| (name.to_owned(), value))),
         }
     }
 }
 
-/// A validator is the judge: no value may fit the writer and not the reader. `MILENA_JSON_SCHEMAS=2000` makes a long run.
+/// A validator is the judge: no value may fit the writer and not the reader.
+/// `MILENA_JSON_SCHEMAS=2000` makes a long run.
 #[tokio::test]
 async fn schema_server_06_accepted_change_loses_no_value() {
     let (_cluster, rest) = start().await;
@@ -287,7 +306,11 @@ async fn schema_server_06_accepted_change_loses_no_value() {
                     .iter()
                     .zip(&written)
                     .position(|(is_read, is_written)| is_written > is_read);
-                assert_eq!(lost.map(|index| &values[index]), None, "writer {writer}, reader {reader}");
+                assert_eq!(
+                    lost.map(|index| &values[index]),
+                    None,
+                    "writer {writer}, reader {reader}"
+                );
                 accepted += 1;
             }
         }

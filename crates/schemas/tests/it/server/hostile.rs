@@ -9,9 +9,9 @@ use super::start;
 #[tokio::test]
 async fn schema_server_08_bad_requests_get_errors() {
     let (_cluster, rest) = start().await;
-    let schema = |format: &str, text: &str| json!({ "schemaType": format, "schema": text }).to_string();
-    let itself =
-        json!({ "schema": "\"int\"", "references": [{ "name": "n", "subject": "s", "version": 1 }] });
+    let schema =
+        |format: &str, text: &str| json!({ "schemaType": format, "schema": text }).to_string();
+    let itself = json!({ "schema": "\"int\"", "references": [{ "name": "n", "subject": "s", "version": 1 }] });
     let cases = [
         ("", " ".repeat((4 << 20) + 1), 413),
         ("", format!(r#"{{"metadata": {}"#, "[".repeat(100_000)), 400),
@@ -47,7 +47,8 @@ async fn schema_server_08_new_connection_closes_an_idle_one() {
 #[tokio::test]
 async fn schema_server_08_endless_comparison_is_undecidable() {
     let (_cluster, rest) = start().await;
-    let choices: Vec<_> = (0..40).map(|n| json!({ "anyOf": [{ "minimum": n }, { "maximum": n }] })).collect();
+    let choices: Vec<_> =
+        (0..40).map(|n| json!({ "anyOf": [{ "minimum": n }, { "maximum": n }] })).collect();
     let link = |n: usize| {
         (n.to_string(), json!({ "items": { "$ref": format!("#/definitions/{}", (n + 1) % 300) } }))
     };

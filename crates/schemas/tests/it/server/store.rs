@@ -22,7 +22,10 @@ async fn schema_server_03_schemas_survive_the_leader_and_a_restart() {
     let cluster = builder().start().await.unwrap();
     let rest = Rest::of(&cluster);
     assert_eq!(rest.register("a", "AVRO", &fixed(1)).await, 1);
-    cluster.wait("three in-sync replicas", |cluster| cluster.isr("_schemas", 0).len() == 3).await.unwrap();
+    cluster
+        .wait("three in-sync replicas", |cluster| cluster.isr("_schemas", 0).len() == 3)
+        .await
+        .unwrap();
     cluster.kill(cluster.leader("_schemas", 0).unwrap()).unwrap();
     assert_eq!(rest.get("/subjects").await, json!(["a"]));
     assert_eq!(rest.register("b", "AVRO", &fixed(2)).await, 2);
@@ -39,14 +42,19 @@ async fn schema_server_03_schemas_survive_the_leader_and_a_restart() {
 #[tokio::test]
 async fn schema_server_03_write_that_was_given_up_keeps_its_id() {
     let builder = EmbeddedCluster::builder().brokers(2).session_timeout(Duration::from_secs(600));
-    let cluster = builder.set("replica.lag.time.max.ms", "600000").schema_registry().start().await.unwrap();
+    let cluster =
+        builder.set("replica.lag.time.max.ms", "600000").schema_registry().start().await.unwrap();
     let (rest, follower) = (Rest::of(&cluster), 3 - cluster.leader("_schemas", 0).unwrap());
     cluster.pause(follower).unwrap();
-    assert!(timeout(Duration::from_millis(300), rest.register("a", "AVRO", &fixed(1))).await.is_err());
+    assert!(
+        timeout(Duration::from_millis(300), rest.register("a", "AVRO", &fixed(1))).await.is_err()
+    );
     assert_eq!(rest.get("/subjects").await, json!([]));
     let second = fixed(2);
     let resume = async {
-        assert!(timeout(Duration::from_millis(100), rest.register("c", "AVRO", &second)).await.is_err());
+        assert!(
+            timeout(Duration::from_millis(100), rest.register("c", "AVRO", &second)).await.is_err()
+        );
         cluster.resume(follower).unwrap();
     };
     let (id, ()) = tokio::join!(rest.register("b", "AVRO", &second), resume);
@@ -68,9 +76,13 @@ async fn schema_server_03_concurrent_schemas_get_different_ids() {
 #[tokio::test]
 async fn schema_server_04_reads_and_writes_confluents_records() {
     let (cluster, rest) = start().await;
-    let key = |version| format!(r#"{{"keytype":"SCHEMA","subject":"t","version":{version},"magic":1}}"#);
+    let key =
+        |version| format!(r#"{{"keytype":"SCHEMA","subject":"t","version":{version},"magic":1}}"#);
     let records = [
-        NewRecord::new(key(1), r#"{"subject":"t","version":1,"id":41,"schema":"\"int\"","deleted":false}"#),
+        NewRecord::new(
+            key(1),
+            r#"{"subject":"t","version":1,"id":41,"schema":"\"int\"","deleted":false}"#,
+        ),
         NewRecord::new("not JSON", "at all"),
         NewRecord::new(
             r#"{"keytype":"DELETE_SUBJECT","subject":"t","magic":0}"#,

@@ -1,7 +1,7 @@
 //! The error codes that the proxy puts into responses.
 //!
-//! Any code can appear in any response, with two exceptions that no client could handle correctly: a success for work that was not done,
-//! and a definite rejection of work that was done.
+//! Any code can appear in any response, with two exceptions that no client could handle correctly:
+//! a success for work that was not done, and a definite rejection of work that was done.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ use milena_protocol::{ApiKey, Decoder, ErrorCode, Message};
 use crate::rng::SimRng;
 
 /// Codes that Kafka does not have. Confluent's brokers send 5120.
-const UNKNOWN: [ErrorCode; 4] = [ErrorCode(5_120), ErrorCode(200), ErrorCode(-2), ErrorCode(i16::MAX)];
+const UNKNOWN: [ErrorCode; 4] =
+    [ErrorCode(5_120), ErrorCode(200), ErrorCode(-2), ErrorCode(i16::MAX)];
 
 /// A set of error codes.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +25,8 @@ pub(super) enum Codes {
 }
 
 impl Codes {
-    /// Draws the code for a request that the broker does not get. `is_repeat` says that it may have done this work before.
+    /// Draws the code for a request that the broker does not get. `is_repeat` says that it may have
+    /// done this work before.
     pub(super) fn draw(self, api: ApiKey, is_repeat: bool, rng: &mut SimRng) -> ErrorCode {
         loop {
             let code = rng.pick(ErrorCode::ALL);
@@ -56,15 +58,25 @@ fn is_false_success(api: ApiKey, code: ErrorCode) -> bool {
 /// Draws a code that a broker can send after it has done the work.
 pub(super) fn unknown_result(api: ApiKey, rng: &mut SimRng) -> ErrorCode {
     let own = match api {
-        ApiKey::Produce => [ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND, ErrorCode::NOT_LEADER_OR_FOLLOWER],
+        ApiKey::Produce => {
+            [ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND, ErrorCode::NOT_LEADER_OR_FOLLOWER]
+        }
         ApiKey::Fetch
         | ApiKey::ListOffsets
         | ApiKey::OffsetForLeaderEpoch
         | ApiKey::ShareFetch
-        | ApiKey::ShareAcknowledge => [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NOT_LEADER_OR_FOLLOWER],
+        | ApiKey::ShareAcknowledge => {
+            [ErrorCode::KAFKA_STORAGE_ERROR, ErrorCode::NOT_LEADER_OR_FOLLOWER]
+        }
         _ => [ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::NOT_COORDINATOR],
     };
-    rng.pick(&[own[0], own[1], ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_SERVER_ERROR, UNKNOWN[0]])
+    rng.pick(&[
+        own[0],
+        own[1],
+        ErrorCode::REQUEST_TIMED_OUT,
+        ErrorCode::UNKNOWN_SERVER_ERROR,
+        UNKNOWN[0],
+    ])
 }
 
 /// The producer id, its epoch, and the partition's number.
@@ -84,13 +96,19 @@ pub(super) fn work_of(api: ApiKey, version: i16, mut body: Decoder) -> Work {
         ApiKey::Produce => {
             let request = ProduceRequest::decode(&mut body, version).unwrap_or_default();
             let batches =
-                request.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(|data| {
-                    let batch = BatchHeader::parse(data.records.as_ref()?)
-                        .ok()
-                        .filter(|batch| batch.producer_id >= 0)?;
-                    let last = batch.base_sequence.saturating_add(batch.last_offset_delta);
-                    Some(((batch.producer_id, batch.producer_epoch, data.index), batch.base_sequence, last))
-                });
+                request.topic_data.iter().flat_map(|topic| &topic.partition_data).filter_map(
+                    |data| {
+                        let batch = BatchHeader::parse(data.records.as_ref()?)
+                            .ok()
+                            .filter(|batch| batch.producer_id >= 0)?;
+                        let last = batch.base_sequence.saturating_add(batch.last_offset_delta);
+                        Some((
+                            (batch.producer_id, batch.producer_epoch, data.index),
+                            batch.base_sequence,
+                            last,
+                        ))
+                    },
+                );
             Work::Batches(batches.collect())
         }
         ApiKey::EndTxn => Work::EndTxn(body.raw(body.remaining(), "body").unwrap_or_default()),
@@ -109,9 +127,9 @@ impl PassedWork {
     pub(super) fn contains(&self, work: &Work) -> bool {
         match work {
             Work::None => false,
-            Work::Batches(batches) => batches
-                .iter()
-                .any(|(writer, first, _)| self.last_sequences.get(writer).is_some_and(|last| first <= last)),
+            Work::Batches(batches) => batches.iter().any(|(writer, first, _)| {
+                self.last_sequences.get(writer).is_some_and(|last| first <= last)
+            }),
             Work::EndTxn(body) => self.ends.contains(body),
         }
     }

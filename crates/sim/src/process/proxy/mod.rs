@@ -46,7 +46,8 @@ enum Fault {
     },
     /// The broker handles it, but the response has an error that leaves the result open.
     UnknownResult,
-    /// The request is delayed, and so are the later requests on its connection. It arrives even if the client has closed the connection.
+    /// The request is delayed, and so are the later requests on its connection. It arrives even if
+    /// the client has closed the connection.
     LateRequest,
     LateResponse,
     /// The request never arrives, nor does any later request of its connection.
@@ -129,9 +130,12 @@ impl Proxy {
             rng: Mutex::new(choices.rng(&format!("wire/{client}/{:?}", sim.now()))),
             shares: Mutex::default(),
             passed: Mutex::default(),
-            loses_joins: sim.plan.has_faults && choices.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
-            passed_kinds: (sim.plan.has_faults && choices.has(FIRST_ERRORS, 0)).then(Mutex::default),
-            stale_metadata: (sim.plan.has_faults && choices.has(STALE_METADATA, 8)).then(Mutex::default),
+            loses_joins: sim.plan.has_faults
+                && choices.has(LOST_JOINS, if is_stateful { 50 } else { 2 }),
+            passed_kinds: (sim.plan.has_faults && choices.has(FIRST_ERRORS, 0))
+                .then(Mutex::default),
+            stale_metadata: (sim.plan.has_faults && choices.has(STALE_METADATA, 8))
+                .then(Mutex::default),
         })
     }
 
@@ -139,10 +143,12 @@ impl Proxy {
         self.sim.phase() == Phase::Running
     }
 
-    /// Chooses the fault for a request, if any. Most APIs get no fault, so that the client gets far enough to use the other ones.
+    /// Chooses the fault for a request, if any. Most APIs get no fault, so that the client gets far
+    /// enough to use the other ones.
     fn fault_for(&self, kind: RequestKind) -> Option<(&'static str, Fault)> {
         let api = kind.api;
-        if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment() {
+        if self.loses_joins && api == ApiKey::JoinGroup && self.is_active() && self.has_assignment()
+        {
             return self.rng.lock().percent(50).then_some((LOST_JOINS, Fault::LostRequest));
         }
         if let Some(passed_kinds) = self.passed_kinds.as_ref().filter(|_| self.is_active()) {
@@ -203,18 +209,26 @@ pub(super) struct ProxyConnection {
 impl ProxyConnection {
     pub(super) fn new(proxy: &Arc<Proxy>, broker: i32, is_of_other_cluster: bool) -> Self {
         let is_old = proxy.is_active() && proxy.versions.apply_to(broker);
-        Self { proxy: Arc::clone(proxy), broker, changes: Mutex::default(), is_old, is_of_other_cluster }
+        Self {
+            proxy: Arc::clone(proxy),
+            broker,
+            changes: Mutex::default(),
+            is_old,
+            is_of_other_cluster,
+        }
     }
 
-    /// Waits until the broker at the other end is replaced by an upgraded one, or by one of the right cluster. Like a real restart, that
-    /// ends idle connections too, so a client never has connections to the old and the new broker at the same time.
+    /// Waits until the broker at the other end is replaced by an upgraded one, or by one of the
+    /// right cluster. Like a real restart, that ends idle connections too, so a client never has
+    /// connections to the old and the new broker at the same time.
     pub(super) async fn wait_for_replacement(&self) {
         while self.proxy.is_active() || !(self.is_old || self.is_of_other_cluster) {
             self.proxy.sim.phase_changed.notified().await;
         }
     }
 
-    /// Returns the frame that the broker gets. Both have their length prefix. An error resets the connection.
+    /// Returns the frame that the broker gets. Both have their length prefix. An error resets the
+    /// connection.
     pub(super) async fn pass_request(&self, frame: Bytes) -> io::Result<Bytes> {
         let Proxy { sim, client, size_limit, .. } = &*self.proxy;
         let has_limit = self.proxy.is_active() || sim.plan.has_lasting_link(*client);
@@ -245,7 +259,10 @@ impl ProxyConnection {
                     return Ok(other_cluster::api_versions_request(&head, body).unwrap_or(frame));
                 }
                 ApiKey::Metadata => change(Change::OfOtherCluster(head.api_version)),
-                _ => sim.history().broken.push(format!("sent to another cluster: {api:?} of c{client}")),
+                _ => sim
+                    .history()
+                    .broken
+                    .push(format!("sent to another cluster: {api:?} of c{client}")),
             }
             return Ok(frame);
         }
@@ -253,21 +270,26 @@ impl ProxyConnection {
             && api == ApiKey::Metadata
             && self.proxy.is_active()
         {
-            let question =
-                (head.client_id.as_deref().map(str::to_owned), frame.slice(frame.len() - body.remaining()..));
-            let old = stale.lock().replay(&question, head.correlation_id, &mut self.proxy.rng.lock());
+            let question = (
+                head.client_id.as_deref().map(str::to_owned),
+                frame.slice(frame.len() - body.remaining()..),
+            );
+            let old =
+                stale.lock().replay(&question, head.correlation_id, &mut self.proxy.rng.lock());
             if old.is_some() {
                 note!(sim.trace, "c{client} -> b{} Metadata gets an old response", self.broker);
                 sim.visit(STALE_METADATA);
             }
             change(old.map_or(Change::Remember(question), Change::Replace));
         }
-        let has_faults =
-            !self.proxy.faults.is_empty() || self.proxy.loses_joins || self.proxy.passed_kinds.is_some();
+        let has_faults = !self.proxy.faults.is_empty()
+            || self.proxy.loses_joins
+            || self.proxy.passed_kinds.is_some();
         if !has_faults && !self.is_old {
             return Ok(frame);
         }
-        let kind = RequestKind::of(api, head.api_version, frame.slice(frame.len() - body.remaining()..));
+        let kind =
+            RequestKind::of(api, head.api_version, frame.slice(frame.len() - body.remaining()..));
         let work = errors::work_of(api, head.api_version, body);
         if self.is_old && api == ApiKey::ApiVersions {
             change(Change::LowerVersions(head.api_version));
@@ -290,9 +312,11 @@ impl ProxyConnection {
                 change(Change::Replace(response.to_bytes().slice(4..)));
                 Some(())
             };
-            // Send the broker a harmless request instead, so that the injected response keeps its place in the order of responses.
+            // Send the broker a harmless request instead, so that the injected response keeps its
+            // place in the order of responses.
             let harmless = || {
-                let request = encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
+                let request =
+                    encode_request(&ApiVersionsRequest::default(), 0, head.correlation_id, None);
                 Ok(request.map_err(io::Error::other)?.to_bytes())
             };
             match fault {
@@ -335,7 +359,8 @@ impl ProxyConnection {
         Ok(frame)
     }
 
-    /// Returns the frame that the client gets. Neither has a length prefix. An error resets the connection.
+    /// Returns the frame that the client gets. Neither has a length prefix. An error resets the
+    /// connection.
     pub(super) async fn pass_response(&self, frame: Bytes) -> io::Result<Bytes> {
         let Proxy { sim, client, response_limit, .. } = &*self.proxy;
         if self.proxy.is_active() && response_limit.is_some_and(|limit| frame.len() > limit) {
@@ -347,7 +372,8 @@ impl ProxyConnection {
             sim.visit(RESPONSE_LIMIT);
             return Err(io::ErrorKind::ConnectionReset.into());
         }
-        let change = frame.first_chunk().and_then(|id| self.changes.lock().remove(&i32::from_be_bytes(*id)));
+        let change =
+            frame.first_chunk().and_then(|id| self.changes.lock().remove(&i32::from_be_bytes(*id)));
         match change {
             None => Ok(frame),
             Some(Change::Replace(response)) => Ok(response),

@@ -1,7 +1,8 @@
 //! Imitates another cluster at the address of a broker (behaviour metadata_61).
 //!
-//! The connection leads to a broker of the run's cluster, and these functions change what identifies it: the cluster id, and the addresses
-//! of its brokers. Like a real cluster with a topic of the same name, it would accept the client's records.
+//! The connection leads to a broker of the run's cluster, and these functions change what
+//! identifies it: the cluster id, and the addresses of its brokers. Like a real cluster with a
+//! topic of the same name, it would accept the client's records.
 
 use bytes::Bytes;
 use milena_protocol::messages::{ApiVersionsRequest, MetadataResponse};
@@ -11,7 +12,8 @@ use milena_protocol::{
 
 const CLUSTER_ID: &str = "another-cluster";
 
-/// Changes an ApiVersions request, so that the broker accepts the other cluster's id and refuses its own (KIP-1242).
+/// Changes an ApiVersions request, so that the broker accepts the other cluster's id and refuses
+/// its own (KIP-1242).
 pub(super) fn api_versions_request(head: &RequestHead, mut body: Decoder) -> Option<Bytes> {
     let mut request = ApiVersionsRequest::decode(&mut body, head.api_version).ok()?;
     if request.cluster_id.replace(CLUSTER_ID.to_owned())? == CLUSTER_ID {
@@ -20,7 +22,8 @@ pub(super) fn api_versions_request(head: &RequestHead, mut body: Decoder) -> Opt
     Some(encode_request(&request, head.api_version, head.correlation_id, None).ok()?.to_bytes())
 }
 
-/// Changes a Metadata response without its length prefix. All brokers of the other cluster have the name of this one.
+/// Changes a Metadata response without its length prefix. All brokers of the other cluster have the
+/// name of this one.
 pub(super) fn metadata_response(frame: &Bytes, version: i16, broker: i32) -> Option<Bytes> {
     let mut decoder = Decoder::new(frame.clone());
     let id = decode_response_header(&mut decoder, ApiKey::Metadata, version).ok()?;

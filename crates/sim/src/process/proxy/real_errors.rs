@@ -1,8 +1,9 @@
 //! The error codes that Kafka really sends for each API.
 //!
-//! A random code rarely hits the few that have a branch of their own in a client, and a client may give up at a code that makes no sense.
-//! These codes do make sense, so the checkers can require that the client recovers from them. They come from the comments of Kafka's
-//! response classes, without those that would lie about the data.
+//! A random code rarely hits the few that have a branch of their own in a client, and a client may
+//! give up at a code that makes no sense. These codes do make sense, so the checkers can require
+//! that the client recovers from them. They come from the comments of Kafka's response classes,
+//! without those that would lie about the data.
 
 use bytes::Bytes;
 use milena_protocol::messages::{ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest};
@@ -20,11 +21,17 @@ const OF_LEADERS: &[ErrorCode] = &[
     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode::KAFKA_STORAGE_ERROR,
 ];
-const OF_LEADER_EPOCHS: &[ErrorCode] = &[ErrorCode::FENCED_LEADER_EPOCH, ErrorCode::UNKNOWN_LEADER_EPOCH];
-const OF_GENERATIONS: &[ErrorCode] =
-    &[ErrorCode::REBALANCE_IN_PROGRESS, ErrorCode::ILLEGAL_GENERATION, ErrorCode::UNKNOWN_MEMBER_ID];
-const OF_COMMITS: &[ErrorCode] = &[ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
-const OF_MEMBER_EPOCHS: &[ErrorCode] = &[ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::FENCED_MEMBER_EPOCH];
+const OF_LEADER_EPOCHS: &[ErrorCode] =
+    &[ErrorCode::FENCED_LEADER_EPOCH, ErrorCode::UNKNOWN_LEADER_EPOCH];
+const OF_GENERATIONS: &[ErrorCode] = &[
+    ErrorCode::REBALANCE_IN_PROGRESS,
+    ErrorCode::ILLEGAL_GENERATION,
+    ErrorCode::UNKNOWN_MEMBER_ID,
+];
+const OF_COMMITS: &[ErrorCode] =
+    &[ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION];
+const OF_MEMBER_EPOCHS: &[ErrorCode] =
+    &[ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::FENCED_MEMBER_EPOCH];
 const OF_TRANSACTIONS: &[ErrorCode] = &[ErrorCode::CONCURRENT_TRANSACTIONS];
 const OF_SHARE_SESSIONS: &[ErrorCode] =
     &[ErrorCode::SHARE_SESSION_NOT_FOUND, ErrorCode::INVALID_SHARE_SESSION_EPOCH];
@@ -33,7 +40,8 @@ const OF_SHARE_SESSIONS: &[ErrorCode] =
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RequestKind {
     pub(super) api: ApiKey,
-    /// Whether it is the heartbeat with which a member joins. A coordinator never answers that it does not know such a member.
+    /// Whether it is the heartbeat with which a member joins. A coordinator never answers that it
+    /// does not know such a member.
     is_join: bool,
 }
 
@@ -55,11 +63,17 @@ impl RequestKind {
 fn recoverable(RequestKind { api, is_join }: RequestKind) -> &'static [&'static [ErrorCode]] {
     match api {
         _ if is_join => &[OF_COORDINATORS],
-        ApiKey::Metadata => &[&[ErrorCode::LEADER_NOT_AVAILABLE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]],
+        ApiKey::Metadata => {
+            &[&[ErrorCode::LEADER_NOT_AVAILABLE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]]
+        }
         ApiKey::FindCoordinator => &[&[ErrorCode::COORDINATOR_NOT_AVAILABLE]],
         ApiKey::Produce => &[
             OF_LEADERS,
-            &[ErrorCode::UNKNOWN_TOPIC_ID, ErrorCode::NOT_ENOUGH_REPLICAS, ErrorCode::REQUEST_TIMED_OUT],
+            &[
+                ErrorCode::UNKNOWN_TOPIC_ID,
+                ErrorCode::NOT_ENOUGH_REPLICAS,
+                ErrorCode::REQUEST_TIMED_OUT,
+            ],
         ],
         ApiKey::Fetch => &[
             OF_LEADERS,
@@ -82,7 +96,9 @@ fn recoverable(RequestKind { api, is_join }: RequestKind) -> &'static [&'static 
         }
         ApiKey::SyncGroup | ApiKey::Heartbeat => &[OF_COORDINATORS, OF_GENERATIONS],
         ApiKey::LeaveGroup => &[OF_COORDINATORS, &[ErrorCode::UNKNOWN_MEMBER_ID]],
-        ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => &[OF_COORDINATORS, OF_MEMBER_EPOCHS],
+        ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => {
+            &[OF_COORDINATORS, OF_MEMBER_EPOCHS]
+        }
         ApiKey::OffsetCommit => &[OF_COORDINATORS, OF_GENERATIONS, OF_COMMITS],
         ApiKey::OffsetFetch => &[OF_COORDINATORS, &[ErrorCode::UNSTABLE_OFFSET_COMMIT]],
         ApiKey::InitProducerId | ApiKey::AddOffsetsToTxn | ApiKey::EndTxn => {
@@ -97,7 +113,9 @@ fn recoverable(RequestKind { api, is_join }: RequestKind) -> &'static [&'static 
             OF_COMMITS,
             &[ErrorCode::ILLEGAL_GENERATION, ErrorCode::UNKNOWN_MEMBER_ID],
         ],
-        ApiKey::ShareFetch => &[OF_LEADERS, OF_SHARE_SESSIONS, &[ErrorCode::SHARE_SESSION_LIMIT_REACHED]],
+        ApiKey::ShareFetch => {
+            &[OF_LEADERS, OF_SHARE_SESSIONS, &[ErrorCode::SHARE_SESSION_LIMIT_REACHED]]
+        }
         ApiKey::ShareAcknowledge => &[OF_LEADERS, OF_SHARE_SESSIONS],
         _ => &[],
     }
@@ -125,12 +143,17 @@ fn permanent(api: ApiKey) -> &'static [ErrorCode] {
     }
 }
 
-/// Draws a code for a request, and says whether a client must recover from it. `None` if the API has no list here.
+/// Draws a code for a request, and says whether a client must recover from it. `None` if the API
+/// has no list here.
 pub(super) fn draw(kind: RequestKind, rng: &mut SimRng) -> Option<(ErrorCode, bool)> {
     let codes = recoverable(kind).concat();
     if codes.is_empty() {
         return None;
     }
     // A permanent error often ends the program, which then does not get to its other APIs.
-    Some(if rng.one_in(8) { (rng.pick(permanent(kind.api)), false) } else { (rng.pick(&codes), true) })
+    Some(if rng.one_in(8) {
+        (rng.pick(permanent(kind.api)), false)
+    } else {
+        (rng.pick(&codes), true)
+    })
 }

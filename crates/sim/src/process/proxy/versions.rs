@@ -9,7 +9,8 @@ use milena_protocol::{ApiKey, Decoder, Message, decode_response_header, encode_r
 use crate::plan::Plan;
 use crate::sim::Sim;
 
-/// The newest version of each API in Kafka 2.1, the oldest release that Kafka 4's clients support (KIP-896).
+/// The newest version of each API in Kafka 2.1, the oldest release that Kafka 4's clients support
+/// (KIP-896).
 const OLDEST: [(ApiKey, i16); 20] = [
     (ApiKey::Produce, 7),
     (ApiKey::Fetch, 10),
@@ -36,7 +37,8 @@ const OLDEST: [(ApiKey, i16); 20] = [
 
 /// The highest versions that old brokers offer.
 pub(super) struct OlderVersions {
-    /// For each API: the oldest version, and a random number that selects one from there to the newest.
+    /// For each API: the oldest version, and a random number that selects one from there to the
+    /// newest.
     limits: BTreeMap<ApiKey, (i16, u64)>,
     /// Whether only the brokers with odd ids are old, as during a rolling upgrade.
     is_mixed: bool,
@@ -46,8 +48,9 @@ impl OlderVersions {
     pub(super) fn draw(plan: &Plan) -> Self {
         let choices = &plan.choices;
         let is_on = plan.has_faults && choices.has("versions", 12);
-        let limits =
-            OLDEST.into_iter().filter(|(api, _)| is_on && choices.has(&format!("versions/{api:?}"), 35));
+        let limits = OLDEST
+            .into_iter()
+            .filter(|(api, _)| is_on && choices.has(&format!("versions/{api:?}"), 35));
         let limits = limits.map(|(api, oldest)| (api, (oldest, choices.rng(api.name()).number())));
         Self { limits: limits.collect(), is_mixed: is_on && choices.has("versions/mixed", 30) }
     }
@@ -56,7 +59,8 @@ impl OlderVersions {
         !self.limits.is_empty() && (!self.is_mixed || broker % 2 == 1)
     }
 
-    /// Changes an ApiVersions response without its length prefix, and notes the lowered versions in the history.
+    /// Changes an ApiVersions response without its length prefix, and notes the lowered versions in
+    /// the history.
     pub(super) fn lower(&self, frame: &Bytes, version: i16, sim: &Sim) -> Option<Bytes> {
         let mut decoder = Decoder::new(frame.clone());
         let id = decode_response_header(&mut decoder, ApiKey::ApiVersions, version).ok()?;
@@ -76,6 +80,11 @@ impl OlderVersions {
         if of_transactions.iter().any(|api| self.limits.contains_key(api)) {
             response.finalized_features.retain(|feature| feature.name != "transaction.version");
         }
-        Some(encode_response(ApiKey::ApiVersions, version, id, &response).ok()?.to_bytes().slice(4..))
+        Some(
+            encode_response(ApiKey::ApiVersions, version, id, &response)
+                .ok()?
+                .to_bytes()
+                .slice(4..),
+        )
     }
 }

@@ -18,7 +18,8 @@ const RENAME_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// A file inherits the permissions of its directory.
 pub(crate) fn restrict_to_owner(_options: &mut OpenOptions, _path: &Path) {}
 
-/// Waits while a sync or a virus scanner keeps a file open. An error would mark the whole log directory as failed.
+/// Waits while a sync or a virus scanner keeps a file open. An error would mark the whole log
+/// directory as failed.
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     for _ in 0..RENAME_RETRIES {
         match fs::rename(from, to) {

@@ -6,7 +6,9 @@ use std::path::Path;
 use bytes::Bytes;
 use milena_protocol::records::{BatchBuilder, BatchHeader, Compression, RecordBatches, Seal};
 use milena_storage::fs::SharedFileSystem;
-use milena_storage::{AppendOrigin, Log, LogAppendInfo, LogConfig, LogOptions, Result, TopicPartition};
+use milena_storage::{
+    AppendOrigin, Log, LogAppendInfo, LogConfig, LogOptions, Result, TopicPartition,
+};
 
 /// The broker's clock in these tests, in milliseconds.
 pub const NOW: i64 = 1_700_000_000_000;
@@ -60,7 +62,12 @@ impl Batch {
         let mut builder = BatchBuilder::new(Vec::new());
         for (n, value) in self.values.iter().enumerate() {
             let key = format!("key-{n}");
-            builder.append(self.timestamp + n as i64, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
+            builder.append(
+                self.timestamp + n as i64,
+                Some(key.as_bytes()),
+                Some(value.as_bytes()),
+                &[],
+            );
         }
         let seal = Seal {
             producer_id: self.producer_id,
@@ -146,7 +153,8 @@ pub fn decode(bytes: &Bytes) -> Vec<(i64, String)> {
         batch.check_crc().unwrap();
         for record in batch.records(1 << 24).unwrap() {
             let record = record.unwrap();
-            records.push((record.offset, String::from_utf8(record.value.unwrap().to_vec()).unwrap()));
+            records
+                .push((record.offset, String::from_utf8(record.value.unwrap().to_vec()).unwrap()));
         }
     }
     records

@@ -41,7 +41,11 @@ impl Application {
             lines.push("transactional.id={ID}");
         }
         lines.extend(&setup.settings);
-        Self { settings: cluster.settings(&lines.join(" ").replace("{ID}", &id)), id, clients: setup.clients }
+        Self {
+            settings: cluster.settings(&lines.join(" ").replace("{ID}", &id)),
+            id,
+            clients: setup.clients,
+        }
     }
 
     pub(super) async fn run(self) -> Vec<Outcome> {
@@ -63,21 +67,29 @@ impl Application {
     }
 
     fn settings_of(&self, kind: ClientKind) -> impl Iterator<Item = (&String, &String)> {
-        self.settings.iter().filter(move |(key, _)| clients_of(key).is_ok_and(|kinds| kinds.contains(&kind)))
+        self.settings
+            .iter()
+            .filter(move |(key, _)| clients_of(key).is_ok_and(|kinds| kinds.contains(&kind)))
     }
 
     fn addresses(&self) -> impl Iterator<Item = &str> {
         self.settings["bootstrap.servers"].split(',')
     }
 
-    /// A client may start with any bootstrap address. So one producer starts with each, and sends that address to all partitions.
+    /// A client may start with any bootstrap address. So one producer starts with each, and sends
+    /// that address to all partitions.
     async fn produce(&self) -> Result<()> {
         for address in self.addresses() {
-            let settings =
-                self.settings_of(ClientKind::Producer).filter(|(key, _)| !key.starts_with("transaction"));
-            let producer = Producer::from_properties(settings).set("bootstrap.servers", address).build()?;
+            let settings = self
+                .settings_of(ClientKind::Producer)
+                .filter(|(key, _)| !key.starts_with("transaction"));
+            let producer =
+                Producer::from_properties(settings).set("bootstrap.servers", address).build()?;
             for partition in 0..PARTITIONS {
-                producer.send(Record::to(&self.id).partition(partition).value(address)).await?.await?;
+                producer
+                    .send(Record::to(&self.id).partition(partition).value(address))
+                    .await?
+                    .await?;
             }
         }
         Ok(())
@@ -102,14 +114,19 @@ impl Application {
         Ok(consumer.commit().await?)
     }
 
-    /// Commits two transactions, because the second one can begin only when the coordinator has written the markers of the first.
+    /// Commits two transactions, because the second one can begin only when the coordinator has
+    /// written the markers of the first.
     async fn transact(&self) -> Result<()> {
         let mut producer =
-            TransactionalProducer::from_properties(self.settings_of(ClientKind::Producer)).build().await?;
+            TransactionalProducer::from_properties(self.settings_of(ClientKind::Producer))
+                .build()
+                .await?;
         for _ in 0..2 {
             let mut transaction = producer.begin().await?;
             for partition in 0..PARTITIONS {
-                transaction.send(Record::to(&self.id).partition(partition).value("transactional")).await?;
+                transaction
+                    .send(Record::to(&self.id).partition(partition).value("transactional"))
+                    .await?;
             }
             transaction.commit().await?;
         }

@@ -1,11 +1,14 @@
-//! `cargo run -p milena-interop -- doctor [VERSION] [NAME]...`: the doctor with healthy and broken set-ups of a real Apache Kafka.
+//! `cargo run -p milena-interop -- doctor [VERSION] [NAME]...`: the doctor with healthy and broken
+//! set-ups of a real Apache Kafka.
 //!
-//! Each set-up must get exactly the expected findings. Then real clients run with the same settings, and the doctor must have reported a
-//! fault if, and only if, one of them fails. Where it cannot know, as with the keys of records, it must name that check as
-//! skipped. A `NAME` selects the set-ups whose name or whose cluster's name contains it.
+//! Each set-up must get exactly the expected findings. Then real clients run with the same
+//! settings, and the doctor must have reported a fault if, and only if, one of them fails. Where it
+//! cannot know, as with the keys of records, it must name that check as skipped. A `NAME` selects
+//! the set-ups whose name or whose cluster's name contains it.
 //!
-//! Starting a broker is expensive, so all set-ups of a `Stage` share one cluster, each with a topic, a group and a transactional id of its
-//! own. The doctor sees the cluster before the clients do, because they create internal topics.
+//! Starting a broker is expensive, so all set-ups of a `Stage` share one cluster, each with a
+//! topic, a group and a transactional id of its own. The doctor sees the cluster before the clients
+//! do, because they create internal topics.
 
 mod clients;
 mod preparation;
@@ -35,13 +38,15 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     let is_before_kafka_4 = version.is_some_and(|version| version < "4");
     let (mut count, mut failures) = (0, 0);
     for (stage, mut setups) in setups::all() {
-        let is_named = |text: &str| names.is_empty() || names.iter().any(|name| text.contains(name));
+        let is_named =
+            |text: &str| names.is_empty() || names.iter().any(|name| text.contains(name));
         setups.retain(|setup| is_named(setup.name) || is_named(stage.name));
         setups.retain(|setup| !(setup.needs_kafka_4 && is_before_kafka_4));
         if !setups.is_empty() {
             println!("== {}", stage.name);
             count += setups.len();
-            // The end of the runtime also ends the members and transactions that the set-ups have prepared.
+            // The end of the runtime also ends the members and transactions that the set-ups have
+            // prepared.
             failures += Runtime::new()?.block_on(play(&stage, version, &setups))?;
         }
     }
@@ -66,8 +71,10 @@ async fn play(stage: &Stage, version: Option<&str>, setups: &[Setup]) -> Result<
     let mut reports = Vec::new();
     for application in &applications {
         let started_at = Instant::now();
-        let report =
-            Doctor::from_properties(application.settings.clone()).topics([&application.id]).run().await?;
+        let report = Doctor::from_properties(application.settings.clone())
+            .topics([&application.id])
+            .run()
+            .await?;
         reports.push((report, started_at.elapsed()));
     }
     if stage.fault != stage::Fault::FrozenBroker {
@@ -106,12 +113,16 @@ fn complaint(
     let do_clients_work = outcomes.iter().all(|(_, result)| result.is_ok());
     let mut found = Vec::new();
     for finding in &report.findings {
-        let is_about_others = finding.severity == Severity::Advice && stage.advice.contains(&finding.code);
-        if !is_about_others || (setup.expected.contains(&finding.code) && !found.contains(&finding.code)) {
+        let is_about_others =
+            finding.severity == Severity::Advice && stage.advice.contains(&finding.code);
+        if !is_about_others
+            || (setup.expected.contains(&finding.code) && !found.contains(&finding.code))
+        {
             found.push(finding.code);
         }
     }
-    let is_admitted = |check: &str| report.skipped.iter().any(|skipped| skipped.check.contains(check));
+    let is_admitted =
+        |check: &str| report.skipped.iter().any(|skipped| skipped.check.contains(check));
     if setup.skipped.is_some() && do_clients_work {
         Some("the set-up is not broken".to_owned())
     } else if report.has_fault() && do_clients_work {

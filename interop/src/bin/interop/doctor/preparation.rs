@@ -25,7 +25,11 @@ const LONG_TRANSACTION: Duration = Duration::from_secs(62);
 const LIFETIME: Duration = Duration::from_mins(15);
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-pub(super) async fn prepare(cluster: &Cluster, setups: &[Setup], applications: &[Application]) -> Result<()> {
+pub(super) async fn prepare(
+    cluster: &Cluster,
+    setups: &[Setup],
+    applications: &[Application],
+) -> Result<()> {
     let producer = Producer::builder(cluster.kafka.bootstrap()).build()?;
     let mut open_transactions = 0;
     for (setup, Application { id, .. }) in setups.iter().zip(applications) {
@@ -34,7 +38,10 @@ pub(super) async fn prepare(cluster: &Cluster, setups: &[Setup], applications: &
         }
         for (number, given) in setup.given.iter().enumerate() {
             let applied = timeout(TIMEOUT, apply(cluster, &producer, (id, number), *given)).await;
-            applied.context("timed out").flatten().with_context(|| format!("{}: {given:?}", setup.name))?;
+            applied
+                .context("timed out")
+                .flatten()
+                .with_context(|| format!("{}: {given:?}", setup.name))?;
             if matches!(given, Given::OpenTransaction | Given::PendingOffsets) {
                 open_transactions += 1;
             }
@@ -53,7 +60,12 @@ async fn wait_for_old_transactions(cluster: &Cluster, count: usize) -> Result<()
     Ok(())
 }
 
-async fn create_topic(cluster: &Cluster, producer: &Producer, name: &str, given: &[Given]) -> Result<()> {
+async fn create_topic(
+    cluster: &Cluster,
+    producer: &Producer,
+    name: &str,
+    given: &[Given],
+) -> Result<()> {
     let mut topic = NewTopic::new(name);
     for given in given {
         if let Given::Replicas(brokers) = given {
@@ -61,7 +73,8 @@ async fn create_topic(cluster: &Cluster, producer: &Producer, name: &str, given:
         }
     }
     cluster.admin.create_topic(topic).wait_for_leaders().await?;
-    let records = (0..PARTITIONS).map(|partition| Record::to(name).partition(partition).value(FIRST_VALUE));
+    let records =
+        (0..PARTITIONS).map(|partition| Record::to(name).partition(partition).value(FIRST_VALUE));
     Ok(producer.send_all(records).await?.all().await?)
 }
 
@@ -72,7 +85,8 @@ async fn apply(
     given: Given,
 ) -> Result<()> {
     let admin = &cluster.admin;
-    let offsets = |offset| (0..PARTITIONS).map(move |partition| (TopicPartition::new(id, partition), offset));
+    let offsets =
+        |offset| (0..PARTITIONS).map(move |partition| (TopicPartition::new(id, partition), offset));
     match given {
         Given::NoTopic | Given::Replicas(_) => {}
         Given::TopicSetting(name, value) => {
@@ -81,7 +95,11 @@ async fn apply(
         }
         Given::Denied(operation, kind) => {
             admin
-                .create_acls([AclBinding::deny("User:ada", operation, ResourcePattern::new(kind, id))])
+                .create_acls([AclBinding::deny(
+                    "User:ada",
+                    operation,
+                    ResourcePattern::new(kind, id),
+                )])
                 .await?
                 .all()?;
         }
@@ -97,7 +115,9 @@ async fn apply(
             join_as(cluster, id, protocol_type).await?;
         }
         Given::ShareGroup => drop(admin.alter_share_group_offsets(id, offsets(0)).await?.all()?),
-        Given::Committed(offset) => drop(admin.alter_group_offsets(id, offsets(offset)).await?.all()?),
+        Given::Committed(offset) => {
+            drop(admin.alter_group_offsets(id, offsets(offset)).await?.all()?)
+        }
         Given::OpenTransaction => leave_transaction_open(cluster, id, None).await?,
         Given::PendingOffsets => {
             let member = join(cluster, id, id, "enable.auto.commit=false").await?;
@@ -108,12 +128,23 @@ async fn apply(
 }
 
 /// Returns a member that has received its first records.
-async fn join(cluster: &Cluster, group: &str, topic: &str, settings: &str) -> Result<GroupConsumer> {
-    let text =
-        format!("bootstrap.servers={{PLAINTEXT}} group.id={group} auto.offset.reset=earliest {settings}");
+async fn join(
+    cluster: &Cluster,
+    group: &str,
+    topic: &str,
+    settings: &str,
+) -> Result<GroupConsumer> {
+    let text = format!(
+        "bootstrap.servers={{PLAINTEXT}} group.id={group} auto.offset.reset=earliest {settings}"
+    );
     let mut member = GroupConsumer::from_properties(cluster.settings(&text)).build()?;
     member.subscribe([topic])?;
-    member.poll().await?.context("the member was closed")?.iter().try_for_each(|record| record.map(drop))?;
+    member
+        .poll()
+        .await?
+        .context("the member was closed")?
+        .iter()
+        .try_for_each(|record| record.map(drop))?;
     Ok(member)
 }
 
@@ -126,7 +157,10 @@ async fn join_as(cluster: &Cluster, group: &str, protocol_type: &str) -> Result<
         session_timeout_ms: LIFETIME.as_millis().try_into()?,
         rebalance_timeout_ms: LIFETIME.as_millis().try_into()?,
         protocol_type: protocol_type.to_owned(),
-        protocols: vec![JoinGroupRequestProtocol { name: "default".to_owned(), ..Default::default() }],
+        protocols: vec![JoinGroupRequestProtocol {
+            name: "default".to_owned(),
+            ..Default::default()
+        }],
         ..Default::default()
     };
     let mut socket = TcpStream::connect(("127.0.0.1", cluster.kafka.port(1))).await?;
@@ -139,7 +173,11 @@ async fn join_as(cluster: &Cluster, group: &str, protocol_type: &str) -> Result<
 }
 
 /// The transaction contains the offsets of `member`, or else a record.
-async fn leave_transaction_open(cluster: &Cluster, id: &str, member: Option<GroupConsumer>) -> Result<()> {
+async fn leave_transaction_open(
+    cluster: &Cluster,
+    id: &str,
+    member: Option<GroupConsumer>,
+) -> Result<()> {
     let builder = Producer::builder(cluster.kafka.bootstrap()).transactional(format!("stuck-{id}"));
     let mut producer = builder.transaction_timeout(LIFETIME).build().await?;
     let (topic, (opened, is_open)) = (id.to_owned(), oneshot::channel());

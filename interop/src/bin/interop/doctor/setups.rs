@@ -52,7 +52,8 @@ pub(super) struct Setup {
     pub(super) clients: &'static [Client],
     /// The partition of the internal topics to which its group and its transactional id belong.
     pub(super) coordinator_partition: i32,
-    /// For a failure that no read-only request reveals: a part of the skipped check with which the doctor must admit that.
+    /// For a failure that no read-only request reveals: a part of the skipped check with which the
+    /// doctor must admit that.
     pub(super) skipped: Option<&'static str>,
     pub(super) id_suffix: &'static str,
     pub(super) needs_kafka_4: bool,

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use milena::admin::{AclBinding, AclOperation, NewTopic, ResourcePattern, ResourceType, TransactionFilter};
+use milena::admin::{
+    AclBinding, AclOperation, NewTopic, ResourcePattern, ResourceType, TransactionFilter,
+};
 use milena::doctor::{Doctor, FindingCode};
 use milena::{Admin, TopicPartition};
 use milena_broker::EmbeddedCluster;
@@ -16,15 +18,17 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 const DAY: Duration = Duration::from_hours(24);
 const SLOW_LINK: Duration = Duration::from_millis(100);
-const USERS: &str =
-    "org.apache.kafka.common.security.plain.PlainLoginModule required user_ada=right user_bob=right;";
+const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required \
+    user_ada=right user_bob=right;";
 /// The start of the name of every set-up's topic, group and transactional id.
 const PREFIX: &str = "setup-";
 /// The number of partitions of the internal topics.
 const COORDINATORS: i32 = 3;
-/// The settings with which the user `ada` logs in. She has the permissions of a client, and `bob` has none.
-pub(super) const ADA: &str = "bootstrap.servers={SECURE} security.protocol=SASL_SSL ssl.truststore.type=PEM \
-     ssl.truststore.location={CA} sasl.mechanism=PLAIN sasl.username=ada sasl.password=right";
+/// The settings with which the user `ada` logs in. She has the permissions of a client, and `bob`
+/// has none.
+pub(super) const ADA: &str = "bootstrap.servers={SECURE} security.protocol=SASL_SSL \
+    ssl.truststore.type=PEM ssl.truststore.location={CA} sasl.mechanism=PLAIN sasl.username=ada \
+    sasl.password=right";
 
 /// A cluster with ACLs, in which clients without a login are super users.
 pub(super) struct Stage {
@@ -43,7 +47,8 @@ pub(super) struct Stage {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     None,
-    /// Broker 3 stops. Partition 1 of `__consumer_offsets` then has no leader, and partition 2 is below min.insync.replicas.
+    /// Broker 3 stops. Partition 1 of `__consumer_offsets` then has no leader, and partition 2 is
+    /// below min.insync.replicas.
     StoppedBroker,
     FrozenBroker,
 }
@@ -59,10 +64,14 @@ pub(super) struct Cluster {
 
 impl Cluster {
     pub(super) async fn start(stage: &Stage, version: Option<&str>) -> Result<Self> {
-        let (folder, ca, now) = (tempfile::tempdir()?, CertificateAuthority::new()?, SystemTime::now());
+        let (folder, ca, now) =
+            (tempfile::tempdir()?, CertificateAuthority::new()?, SystemTime::now());
         let path = |name: &str| folder.path().join(name).display().to_string();
-        for (name, end) in [("broker", now + 365 * DAY), ("soon", now + 10 * DAY), ("expired", now - DAY)] {
-            let issued = ca.issue_for(&format!("CN={name}"), &["localhost"], now - 365 * DAY..end)?;
+        for (name, end) in
+            [("broker", now + 365 * DAY), ("soon", now + 10 * DAY), ("expired", now - DAY)]
+        {
+            let issued =
+                ca.issue_for(&format!("CN={name}"), &["localhost"], now - 365 * DAY..end)?;
             std::fs::write(path(name), issued.certificate + issued.key.expose())?;
         }
         std::fs::write(path("ca"), ca.certificate())?;
@@ -85,7 +94,8 @@ impl Cluster {
             }
             for name in ["soon", "expired"] {
                 let setting = format!("listener.name.{name}.ssl.keystore.location");
-                builder = builder.listener(&name.to_uppercase(), "SSL").property(&setting, path(name));
+                builder =
+                    builder.listener(&name.to_uppercase(), "SSL").property(&setting, path(name));
             }
             builder = builder
                 .listener("MUTUAL", "SSL")
@@ -110,14 +120,16 @@ impl Cluster {
         let controller = format!("127.0.0.1:{}", kafka.controller_port(1));
         for (name, id, proxy) in proxies {
             let addresses = Vec::from_iter(kafka.bootstrap_of(name).split(',').map(str::to_owned));
-            let target = if name == "SWAPPED" { &addresses[[0, 2, 1][id - 1]] } else { &controller };
+            let target =
+                if name == "SWAPPED" { &addresses[[0, 2, 1][id - 1]] } else { &controller };
             tokio::spawn(forward(proxy, target.clone()));
         }
         let link = Link { round_trip: SLOW_LINK, ..Link::default() };
         let slow = Proxy::start(&kafka.bootstrap(), link, ListenOptions::default())?;
 
         let running = if stage.fault == Fault::StoppedBroker { 2 } else { stage.brokers };
-        let addresses = Vec::from_iter((1..=running).map(|id| format!("127.0.0.1:{}", kafka.port(id))));
+        let addresses =
+            Vec::from_iter((1..=running).map(|id| format!("127.0.0.1:{}", kafka.port(id))));
         let mut placeholders = vec![
             ("PLAINTEXT", addresses.join(",")),
             ("FIRST", addresses[0].clone()),
@@ -154,9 +166,15 @@ impl Cluster {
         };
         self.admin.create_acls(acls.map(allow)).await?.all()?;
         if stage.fault == Fault::StoppedBroker {
-            let offsets =
-                NewTopic::new("__consumer_offsets").assignments(vec![vec![1, 2], vec![3, 1], vec![1, 3]]);
-            self.admin.create_topic(offsets.config("min.insync.replicas", "2")).wait_for_leaders().await?;
+            let offsets = NewTopic::new("__consumer_offsets").assignments(vec![
+                vec![1, 2],
+                vec![3, 1],
+                vec![1, 3],
+            ]);
+            self.admin
+                .create_topic(offsets.config("min.insync.replicas", "2"))
+                .wait_for_leaders()
+                .await?;
             let only_broker_3 = (TopicPartition::new("__consumer_offsets", 1), Some(vec![3]));
             self.admin.alter_partition_reassignments([only_broker_3]).await?.all()?;
         }
@@ -166,24 +184,29 @@ impl Cluster {
     /// A new JVM may need seconds for its first handshakes and its first request of each kind.
     pub(super) async fn warm_up(&self) -> Result<()> {
         for login in [ADA, "bootstrap.servers={PLAINTEXT}"] {
-            let settings = self.settings(&format!("{login} group.id={PREFIX} transactional.id={PREFIX}"));
+            let settings =
+                self.settings(&format!("{login} group.id={PREFIX} transactional.id={PREFIX}"));
             Doctor::from_properties(settings).timeout(Duration::from_secs(120)).run().await?;
         }
         Ok(())
     }
 
-    /// Parses settings with spaces between them, and replaces their placeholders. Later settings override earlier ones.
+    /// Parses settings with spaces between them, and replaces their placeholders. Later settings
+    /// override earlier ones.
     pub(super) fn settings(&self, text: &str) -> BTreeMap<String, String> {
         let fill = |value: &str| {
-            self.placeholders.iter().fold(value.to_owned(), |value, (name, text)| value.replace(name, text))
+            self.placeholders
+                .iter()
+                .fold(value.to_owned(), |value, (name, text)| value.replace(name, text))
         };
         pairs(text).map(|(key, value)| (key.to_owned(), fill(value))).collect()
     }
 
     /// Returns an id whose coordinator is the leader of this partition of an internal topic.
     pub(super) fn id_in_partition(number: usize, partition: i32) -> String {
-        let hash =
-            |id: &str| id.bytes().fold(0_i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        let hash = |id: &str| {
+            id.bytes().fold(0_i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()))
+        };
         let mut ids = (0..u16::MAX).map(|suffix| format!("{PREFIX}{number}-{suffix}"));
         ids.find(|id| (hash(id) % COORDINATORS).abs() == partition)
             .expect("consecutive ids have consecutive hashes")
@@ -199,10 +222,20 @@ impl Cluster {
 
     /// Returns the names of all topics, groups and transactions.
     pub(super) async fn inventory(&self) -> Result<BTreeSet<String>> {
-        let topics = self.admin.list_topics().await?.into_iter().map(|topic| format!("topic {}", topic.name));
+        let topics = self
+            .admin
+            .list_topics()
+            .await?
+            .into_iter()
+            .map(|topic| format!("topic {}", topic.name));
         let groups = self.admin.list_groups().await?.all()?.into_iter().flatten();
-        let transactions =
-            self.admin.list_transactions(TransactionFilter::default()).await?.all()?.into_iter().flatten();
+        let transactions = self
+            .admin
+            .list_transactions(TransactionFilter::default())
+            .await?
+            .all()?
+            .into_iter()
+            .flatten();
         Ok(topics
             .chain(groups.map(|group| format!("group {}", group.group_id)))
             .chain(transactions.map(|listing| format!("transaction {}", listing.transactional_id)))
@@ -222,7 +255,10 @@ fn secured_kafka(stage: &Stage, version: Option<&str>, keystore: &str) -> Builde
         .property("listener.name.secure.plain.sasl.jaas.config", USERS)
         .property("ssl.keystore.type", "PEM")
         .property("ssl.keystore.location", keystore)
-        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property(
+            "authorizer.class.name",
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        )
         .property("super.users", "User:ANONYMOUS")
         .property("num.network.threads", "1")
         .property("offsets.topic.num.partitions", COORDINATORS.to_string())

@@ -15,7 +15,8 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
     let sent = start_input(&bootstrap, INPUT).await?;
     let count = || *sent.borrow();
     let mut readers = Readers::start(&bootstrap, Series::Partition)?;
-    let mut copiers = Copiers { bootstrap: &bootstrap, running: BTreeMap::new(), failed: Vec::new() };
+    let mut copiers =
+        Copiers { bootstrap: &bootstrap, running: BTreeMap::new(), failed: Vec::new() };
     Library::ALL.into_iter().try_for_each(|library| copiers.start(library))?;
     copiers.wait_for_progress(&mut readers, count()).await?;
     for (library, topic) in Library::ALL.into_iter().zip(VICTIMS) {
@@ -52,7 +53,8 @@ impl Copiers<'_> {
     /// Starts a member, in place of the previous one of its library.
     fn start(&mut self, library: Library) -> Result<()> {
         self.running.remove(&library);
-        self.running.insert(library, library.start(&["copy", self.bootstrap, INPUT, "copiers", OUTPUT])?);
+        self.running
+            .insert(library, library.start(&["copy", self.bootstrap, INPUT, "copiers", OUTPUT])?);
         Ok(())
     }
 
@@ -61,7 +63,8 @@ impl Copiers<'_> {
         self.running.remove(&library).context("the member is not running")?.kill().map(drop)
     }
 
-    /// Waits until all partitions have more than `count` copies, and then until each member has committed further ones.
+    /// Waits until all partitions have more than `count` copies, and then until each member has
+    /// committed further ones.
     async fn wait_for_progress(&mut self, readers: &mut Readers, count: i64) -> Result<()> {
         let names: Vec<_> = self.running.keys().map(|library| format!("{library:?}")).collect();
         let mut caught_up = None;
@@ -83,7 +86,8 @@ impl Copiers<'_> {
 
     fn restart_failed(&mut self) -> Result<()> {
         for library in Library::ALL {
-            let Some(Err(error)) = self.running.get_mut(&library).map(Program::available_lines) else {
+            let Some(Err(error)) = self.running.get_mut(&library).map(Program::available_lines)
+            else {
                 continue;
             };
             // A `TransactSession` must recover by itself.

@@ -32,7 +32,9 @@ pub(crate) async fn copy(bootstrap: &str, input: &str, group: &str, output: &str
         commit_interval.reset();
         for record in batch.records() {
             let record = record?;
-            batch.send(Record::from(&record).topic(output).partition(record.partition).key("Milena")).await?;
+            batch
+                .send(Record::from(&record).topic(output).partition(record.partition).key("Milena"))
+                .await?;
         }
         commit_interval.tick().await;
         eprintln!("{:?}", batch.commit().await?);
@@ -54,10 +56,16 @@ pub(crate) async fn read(bootstrap: &str, topic: &str) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn from_beginning(bootstrap: &str, topic: &str, isolation_level: &str) -> Result<Consumer> {
-    let mut consumer = Consumer::builder(bootstrap).set("isolation.level", isolation_level).build()?;
+pub(crate) fn from_beginning(
+    bootstrap: &str,
+    topic: &str,
+    isolation_level: &str,
+) -> Result<Consumer> {
+    let mut consumer =
+        Consumer::builder(bootstrap).set("isolation.level", isolation_level).build()?;
     consumer.assign(
-        (0..PARTITIONS).map(|partition| (TopicPartition::new(topic, partition), StartAt::Beginning)),
+        (0..PARTITIONS)
+            .map(|partition| (TopicPartition::new(topic, partition), StartAt::Beginning)),
     )?;
     Ok(consumer)
 }

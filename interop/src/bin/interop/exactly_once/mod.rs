@@ -1,11 +1,14 @@
-//! Milena, the Java client, librdkafka and franz-go copy one topic together, exactly once, while members and brokers are killed.
+//! Milena, the Java client, librdkafka and franz-go copy one topic together, exactly once, while
+//! members and brokers are killed.
 //!
-//! `cargo run -p milena-interop -- exactly-once [CASE…]` runs the given cases, or all of [`CASES`]. A case is `embedded`, a
-//! version of Kafka, or `streams` for the word count of Kafka Streams on the embedded cluster.
+//! `cargo run -p milena-interop -- exactly-once [CASE…]` runs the given cases, or all of [`CASES`].
+//! A case is `embedded`, a version of Kafka, or `streams` for the word count of Kafka Streams on
+//! the embedded cluster.
 //!
 //! The clients are processes:
-//! - `copy BOOTSTRAP INPUT GROUP OUTPUT` copies each record to the same partition, with the library's name as the key. Each transaction
-//!   stays open for 300 ms, so that most kills hit one. The programs of other projects exit after an error, and are started again.
+//! - `copy BOOTSTRAP INPUT GROUP OUTPUT` copies each record to the same partition, with the
+//!   library's name as the key. Each transaction stays open for 300 ms, so that most kills hit one.
+//!   The programs of other projects exit after an error, and are started again.
 //! - `read BOOTSTRAP TOPIC` reads with `read_committed`, and prints `PARTITION KEY VALUE`.
 
 mod copy;
@@ -22,8 +25,10 @@ use crate::support::{self, Brokers};
 const CASES: [&str; 4] = ["embedded", "streams", "4.4.0", "3.9.1"];
 const INPUT: &str = "input";
 const OUTPUT: &str = "output";
-/// The leaders of these topics' first partitions are killed in turn: both coordinators, and leaders of records.
-const VICTIMS: [&str; 4] = ["__transaction_state", OUTPUT, "__consumer_offsets", "__transaction_state"];
+/// The leaders of these topics' first partitions are killed in turn: both coordinators, and leaders
+/// of records.
+const VICTIMS: [&str; 4] =
+    ["__transaction_state", OUTPUT, "__consumer_offsets", "__transaction_state"];
 
 #[tokio::main]
 pub(crate) async fn run(arguments: &[&str]) -> Result<()> {

@@ -61,7 +61,8 @@ impl OutputHistory {
         Ok(())
     }
 
-    /// The values of a series are committed in order, so each value below the highest one that was read must have been read as well.
+    /// The values of a series are committed in order, so each value below the highest one that was
+    /// read must have been read as well.
     fn check(&self) -> RecordReport<(String, i64)> {
         let first = i64::from(self.series == Series::Key);
         let sends = self.values.highest_records().map(|(series, last)| {
@@ -78,7 +79,11 @@ pub(crate) struct Readers {
 impl Readers {
     pub(crate) fn start(bootstrap: &str, series: Series) -> Result<Self> {
         let start = |library: Library| {
-            anyhow::Ok((library, library.start(&["read", bootstrap, OUTPUT])?, OutputHistory::new(series)))
+            anyhow::Ok((
+                library,
+                library.start(&["read", bootstrap, OUTPUT])?,
+                OutputHistory::new(series),
+            ))
         };
         Ok(Self { readers: [start(Library::Milena)?, start(Library::Java)?] })
     }
@@ -90,7 +95,10 @@ impl Readers {
     /// Checks the output that was read so far.
     pub(crate) fn check(&self) -> Result<()> {
         for (library, _, history) in &self.readers {
-            history.check().into_result().with_context(|| format!("{library:?} has read wrong records"))?;
+            history
+                .check()
+                .into_result()
+                .with_context(|| format!("{library:?} has read wrong records"))?;
         }
         Ok(())
     }
@@ -109,7 +117,11 @@ impl Readers {
                 }
                 are_done &= is_done(&history.counts)?;
                 if !are_done && started_at.elapsed() >= TIMEOUT {
-                    bail!("timed out: {library:?} has read {:?}; {}", history.counts, history.check());
+                    bail!(
+                        "timed out: {library:?} has read {:?}; {}",
+                        history.counts,
+                        history.check()
+                    );
                 }
             }
             if are_done {
@@ -123,7 +135,10 @@ impl Readers {
     pub(crate) async fn finish(&mut self, bootstrap: &str) -> Result<String> {
         let producer = Producer::builder(bootstrap).build()?;
         for partition in 0..PARTITIONS {
-            producer.send(Record::to(OUTPUT).partition(partition).key(END).value("0")).await?.await?;
+            producer
+                .send(Record::to(OUTPUT).partition(partition).key(END).value("0"))
+                .await?
+                .await?;
         }
         self.read_until(|counts| Ok(counts.ends == PARTITIONS)).await?;
         self.check()?;
@@ -140,7 +155,10 @@ impl Readers {
             }
         }
         let committed: i64 = self.counts().by_partition.iter().sum();
-        Ok(format!("{committed} records read once, {} aborted ones hidden", written - ends - committed))
+        Ok(format!(
+            "{committed} records read once, {} aborted ones hidden",
+            written - ends - committed
+        ))
     }
 }
 

@@ -1,4 +1,5 @@
-//! Kafka Streams counts words with `exactly_once_v2`, while brokers are killed. Once, the application is killed too.
+//! Kafka Streams counts words with `exactly_once_v2`, while brokers are killed. Once, the
+//! application is killed too.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,12 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
     let (bootstrap, state) = (brokers.bootstrap(), tempfile::tempdir()?);
     create_topic(&bootstrap, INPUT).await?;
     create_topic(&bootstrap, OUTPUT).await?;
-    let start =
-        || tools::start_with_streams(SOURCE, &[&bootstrap, INPUT, OUTPUT, &state.path().to_string_lossy()]);
+    let start = || {
+        tools::start_with_streams(
+            SOURCE,
+            &[&bootstrap, INPUT, OUTPUT, &state.path().to_string_lossy()],
+        )
+    };
     let (mut streams, mut readers) = (start()?, Readers::start(&bootstrap, Series::Key)?);
     let (producer, mut expected) = (Producer::builder(&bootstrap).build()?, BTreeMap::new());
     let mut words = send_lines(&producer, &mut expected).await?;
@@ -51,7 +56,11 @@ pub(crate) async fn run(brokers: &Brokers) -> Result<String> {
 async fn send_lines(producer: &Producer, counts: &mut BTreeMap<String, i64>) -> Result<i64> {
     for number in 0..LINES_PER_ROUND {
         let words = [7, 11, 31, 53, 101].map(|choices| format!("word{}", number % choices));
-        drop(producer.send(Record::to(INPUT).partition(number % PARTITIONS).value(&words.join(" "))).await?);
+        drop(
+            producer
+                .send(Record::to(INPUT).partition(number % PARTITIONS).value(&words.join(" ")))
+                .await?,
+        );
         words.into_iter().for_each(|word| *counts.entry(word).or_default() += 1);
     }
     Ok(counts.values().sum())

@@ -6,8 +6,9 @@ use milena_interop::proxy::{Link, Outage};
 
 use super::world::Role::{Consume, Produce, Transact};
 use super::world::Step::{
-    AwaitBrokerFault, AwaitResults, Close, CloseConnections, Freeze, GrowTopicTo, Kill, MovePartitions,
-    RecreateTopic, Resume, SetLink, SetTopicConfig, Sleep, StallHandler, Start, Trickle,
+    AwaitBrokerFault, AwaitResults, Close, CloseConnections, Freeze, GrowTopicTo, Kill,
+    MovePartitions, RecreateTopic, Resume, SetLink, SetTopicConfig, Sleep, StallHandler, Start,
+    Trickle,
 };
 use super::world::{BrokerFault, Burst, ClusterKind, Role, Step, World};
 
@@ -40,7 +41,8 @@ pub(super) fn worlds() -> Vec<World> {
 
 fn links() -> Vec<World> {
     let world = |name| World::new(Produce, name);
-    let changes = [uplink(2_000_000), uplink(30_000), distance(300), uplink(60_000), Link::default()];
+    let changes =
+        [uplink(2_000_000), uplink(30_000), distance(300), uplink(60_000), Link::default()];
     let changes = changes.map(|link| [SetLink(link), send(1500), Sleep(seconds(8))]).concat();
     vec![
         world("25kB/s").link(uplink(25_000)).then(&[send(2000)]),
@@ -51,7 +53,9 @@ fn links() -> Vec<World> {
             .link(uplink(200_000))
             .then(&[send(16_000)]),
         world("200kB/s-acks-0").producer("acks=0").link(uplink(200_000)).then(&[send(8000)]),
-        world("turns-slow").link(Link { fast_bytes: 20_000_000, ..uplink(25_000) }).then(&[send(22_000)]),
+        world("turns-slow")
+            .link(Link { fast_bytes: 20_000_000, ..uplink(25_000) })
+            .then(&[send(22_000)]),
         world("link-changes")
             .cluster_kind(ClusterKind::ThreeBrokers)
             .producer(IDEMPOTENT)
@@ -66,8 +70,14 @@ fn links() -> Vec<World> {
             .layout(6, 1)
             .link(distance(300))
             .then(&[Step::Send(Burst { has_keys: true, ..burst(4000) })]),
-        world("quota").producer(IDEMPOTENT).quota("producer_byte_rate", 100_000.0).then(&[send(5000)]),
-        world("quota-acks-0").producer("acks=0").quota("producer_byte_rate", 100_000.0).then(&[send(4000)]),
+        world("quota")
+            .producer(IDEMPOTENT)
+            .quota("producer_byte_rate", 100_000.0)
+            .then(&[send(5000)]),
+        world("quota-acks-0")
+            .producer("acks=0")
+            .quota("producer_byte_rate", 100_000.0)
+            .then(&[send(4000)]),
     ]
 }
 
@@ -78,7 +88,9 @@ fn outages() -> Vec<World> {
     vec![
         world("silent-link").then(&outage(Outage::Silent, 15)),
         world("silent-connections").then(&outage(Outage::OldConnectionsSilent, 15)),
-        world("silent-connections-acks-1").producer("acks=1").then(&outage(Outage::OldConnectionsSilent, 10)),
+        world("silent-connections-acks-1")
+            .producer("acks=1")
+            .then(&outage(Outage::OldConnectionsSilent, 10)),
         world("silent-leader")
             .cluster_kind(ClusterKind::ThreeBrokers)
             .then(&outage(Outage::FirstBrokerSilent, 15)),
@@ -104,7 +116,11 @@ fn limits() -> Vec<World> {
     let huge_record = |size| Step::Send(Burst { size, ..burst(1) });
     let keyed = Step::Send(Burst { has_keys: true, ..burst(1000) });
     let compressed = |name, settings| {
-        world(name).producer(settings).topic(SMALL_TOPIC).then(&[equal_values, AwaitResults, send(2000)])
+        world(name).producer(settings).topic(SMALL_TOPIC).then(&[
+            equal_values,
+            AwaitResults,
+            send(2000),
+        ])
     };
     vec![
         world("proxy-limit-1MB").link(closes_above(1_046_528)).then(&small_records),
@@ -112,12 +128,18 @@ fn limits() -> Vec<World> {
             .producer("milena.batch.max.bytes=90000")
             .link(closes_above(100_000))
             .then(&small_records),
-        world("broker-limit").cluster_kind(ClusterKind::Strict).link(distance(20)).then(&small_records),
+        world("broker-limit")
+            .cluster_kind(ClusterKind::Strict)
+            .link(distance(20))
+            .then(&small_records),
         world("topic-limit").topic(SMALL_TOPIC).then(&[send(10_000)]),
         world("topic-limit-acks-0").producer("acks=0").topic(SMALL_TOPIC).then(&[send(10_000)]),
         world("topic-limit-acks-1").producer("acks=1").topic(SMALL_TOPIC).then(&[send(10_000)]),
         compressed("topic-limit-lz4", "enable.idempotence=true compression.type=lz4"),
-        compressed("topic-limit-zstd", "enable.idempotence=true compression.type=zstd batch.size=90000"),
+        compressed(
+            "topic-limit-zstd",
+            "enable.idempotence=true compression.type=zstd batch.size=90000",
+        ),
         compressed("topic-limit-snappy-acks-1", "acks=1 compression.type=snappy batch.size=90000"),
         world("topic-limit-shrinks").producer(IDEMPOTENT).link(distance(20)).then(&[
             send(5000),
@@ -151,15 +173,10 @@ fn forgotten_producers() -> Vec<World> {
     let old_record = Step::Send(Burst { is_old: true, ..burst(1) });
     let idle = Sleep(seconds(5));
     vec![
-        world("expired-id").cluster_kind(ClusterKind::Strict).topic("max.message.bytes=500000").then(&[
-            send(1),
-            AwaitResults,
-            idle,
-            send(1200),
-            AwaitResults,
-            idle,
-            send(1200),
-        ]),
+        world("expired-id")
+            .cluster_kind(ClusterKind::Strict)
+            .topic("max.message.bytes=500000")
+            .then(&[send(1), AwaitResults, idle, send(1200), AwaitResults, idle, send(1200)]),
         world("expired-by-timestamp").topic(SMALL_TOPIC).link(distance(50)).then(&[
             send(3000),
             old_record,
@@ -177,7 +194,8 @@ fn forgotten_producers() -> Vec<World> {
     ]
 }
 
-/// The connection closes while the process is frozen. Without retries, a record fails if the client does not notice that in time.
+/// The connection closes while the process is frozen. Without retries, a record fails if the client
+/// does not notice that in time.
 fn frozen_producers() -> Vec<World> {
     let world = |name, settings| World::new(Produce, name).producer(settings).then(&WARM_UP);
     let freeze = [Freeze, Sleep(millis(100)), CloseConnections, Sleep(millis(300))];
@@ -202,10 +220,14 @@ fn transactions() -> Vec<World> {
     let world = |name| World::new(Transact, name).then(&WARM_UP);
     let short_timeout = "transaction.timeout.ms=8000";
     vec![
-        world("50kB/s-200ms").link(Link { uplink: Some(50_000), ..distance(200) }).then(&[send(500); 5]),
+        world("50kB/s-200ms")
+            .link(Link { uplink: Some(50_000), ..distance(200) })
+            .then(&[send(500); 5]),
         world("topic-limit").topic(SMALL_TOPIC).link(distance(20)).then(&[send(2000); 4]),
         world("lost-responses").then(&lost_responses().repeat(3)),
-        world("silent-connections").producer(IMPATIENT).then(&outage(Outage::OldConnectionsSilent, 15)),
+        world("silent-connections")
+            .producer(IMPATIENT)
+            .then(&outage(Outage::OldConnectionsSilent, 15)),
         world("frozen-beyond-timeout").producer(short_timeout).then(&[
             Trickle(2),
             Freeze,
@@ -214,7 +236,9 @@ fn transactions() -> Vec<World> {
             Trickle(3),
         ]),
         world("outage-beyond-timeout").producer(short_timeout).then(&refused_connections(12)),
-        world("expired-id").cluster_kind(ClusterKind::Strict).then(&[Sleep(seconds(12)), Trickle(3)]),
+        world("expired-id")
+            .cluster_kind(ClusterKind::Strict)
+            .then(&[Sleep(seconds(12)), Trickle(3)]),
     ]
 }
 
@@ -225,8 +249,11 @@ fn groups() -> Vec<World> {
     let downlink = Link { downlink: Some(50_000), ..distance(100) };
     vec![
         world("50kB/s", "").link(downlink).then(&[send(2000)]),
-        world("300ms-manual-commits", MANUAL_COMMITS).link(distance(300)).then(&[send(3000), Trickle(20)]),
-        // Kafka never returns a batch that exceeds the quota of its whole window, which is about 10 s.
+        world("300ms-manual-commits", MANUAL_COMMITS)
+            .link(distance(300))
+            .then(&[send(3000), Trickle(20)]),
+        // Kafka never returns a batch that exceeds the quota of its whole window, which is about
+        // 10 s.
         world("quota", "")
             .feeder("milena.batch.max.bytes=100000")
             .quota("consumer_byte_rate", 50_000.0)
@@ -247,7 +274,8 @@ fn groups() -> Vec<World> {
             Start(0),
             Trickle(3),
         ]),
-        pair("stalled-handler", "max.poll.interval.ms=10000").then(&[StallHandler(seconds(16)), Trickle(22)]),
+        pair("stalled-handler", "max.poll.interval.ms=10000")
+            .then(&[StallHandler(seconds(16)), Trickle(22)]),
         pair("lost-responses", MANUAL_COMMITS).then(&lost_responses().repeat(3)),
         pair("silent-link", "").then(&outage(Outage::Silent, 15)),
         pair("refused-connections-kip-848", KIP_848).then(&refused_connections(15)),
@@ -259,12 +287,20 @@ fn groups() -> Vec<World> {
 
 fn copies() -> Vec<World> {
     let pair = |name, settings| World::new(Role::Copy, name).consumer(settings).then(&TWO_MEMBERS);
-    let static_members = "partition.assignment.strategy=cooperative-sticky group.instance.id=member-{member}";
+    let static_members =
+        "partition.assignment.strategy=cooperative-sticky group.instance.id=member-{member}";
     vec![
         World::new(Role::Copy, "200ms").link(distance(200)).then(&[send(2000), Trickle(10)]),
         pair("frozen-member", COOPERATIVE).then(&frozen_member()),
-        pair("killed-member-kip-848", KIP_848).then(&[Trickle(1), Kill, Trickle(3), Start(0), Trickle(5)]),
-        pair("stalled-handler", "max.poll.interval.ms=10000").then(&[StallHandler(seconds(16)), Trickle(22)]),
+        pair("killed-member-kip-848", KIP_848).then(&[
+            Trickle(1),
+            Kill,
+            Trickle(3),
+            Start(0),
+            Trickle(5),
+        ]),
+        pair("stalled-handler", "max.poll.interval.ms=10000")
+            .then(&[StallHandler(seconds(16)), Trickle(22)]),
         pair("static-members-lost-responses", static_members)
             .then(&[Start(2)])
             .then(&lost_responses().repeat(3)),
@@ -273,8 +309,13 @@ fn copies() -> Vec<World> {
 
 fn broker_faults() -> Vec<World> {
     let world = |role, name: &str, fault| {
-        let world = World::new(role, &format!("fault-{name}")).cluster_kind(ClusterKind::Faulty(fault));
-        world.layout(2, 3).topic("min.insync.replicas=2").then(&WARM_UP).then(&[AwaitBrokerFault, Trickle(3)])
+        let world =
+            World::new(role, &format!("fault-{name}")).cluster_kind(ClusterKind::Faulty(fault));
+        world
+            .layout(2, 3)
+            .topic("min.insync.replicas=2")
+            .then(&WARM_UP)
+            .then(&[AwaitBrokerFault, Trickle(3)])
     };
     vec![
         world(Produce, "restart", BrokerFault::Restart).producer(IDEMPOTENT),

@@ -41,12 +41,20 @@ impl ClientKind {
         matches!(self, Self::DropIn | Self::Librdkafka)
     }
 
-    /// Returns the settings of one process as arguments. The topic also names its client, group and transactions.
-    pub(super) fn settings(self, world: &World, bootstrap: &str, topic: &str, member: usize) -> Vec<String> {
+    /// Returns the settings of one process as arguments. The topic also names its client, group and
+    /// transactions.
+    pub(super) fn settings(
+        self,
+        world: &World,
+        bootstrap: &str,
+        topic: &str,
+        member: usize,
+    ) -> Vec<String> {
         let common = format!("bootstrap.servers={bootstrap} client.id={topic}");
         let mut producer = common.clone();
-        let mut consumer =
-            format!("{common} group.id={topic} auto.offset.reset=earliest auto.commit.interval.ms=1000");
+        let mut consumer = format!(
+            "{common} group.id={topic} auto.offset.reset=earliest auto.commit.interval.ms=1000"
+        );
         if world.role == Role::Produce {
             producer += " delivery.timeout.ms=120000";
         } else {
@@ -65,9 +73,12 @@ impl ClientKind {
         let mut arguments = Vec::new();
         for (client, defaults, own) in clients {
             let own = own.replace("{member}", &member.to_string());
-            let settings: BTreeMap<_, _> = split_settings(&defaults).chain(split_settings(&own)).collect();
+            let settings: BTreeMap<_, _> =
+                split_settings(&defaults).chain(split_settings(&own)).collect();
             arguments.extend(
-                settings.iter().map(|(key, value)| format!("{client}.{}", self.translate(key, value))),
+                settings
+                    .iter()
+                    .map(|(key, value)| format!("{client}.{}", self.translate(key, value))),
             );
         }
         arguments
@@ -133,9 +144,16 @@ impl Launcher {
     }
 
     /// Starts the producer that writes the input of a group.
-    pub(super) fn start_feeder(&self, world: &World, topic: &str, bootstrap: &str) -> Result<Program> {
-        let settings =
-            format!("bootstrap.servers={bootstrap} metadata.max.age.ms=3000 {}", world.feeder_settings);
+    pub(super) fn start_feeder(
+        &self,
+        world: &World,
+        topic: &str,
+        bootstrap: &str,
+    ) -> Result<Program> {
+        let settings = format!(
+            "bootstrap.servers={bootstrap} metadata.max.age.ms=3000 {}",
+            world.feeder_settings
+        );
         let settings: Vec<_> =
             settings.split_whitespace().map(|setting| format!("producer.{setting}")).collect();
         self.start(ClientKind::Milena, "produce", topic, &settings)
@@ -143,8 +161,8 @@ impl Launcher {
 
     /// Starts librdkafka, which prints the committed records of a topic.
     pub(super) fn start_reader(&self, topic: &str, bootstrap: &str) -> Result<Program> {
-        let settings =
-            ["producer", "consumer"].map(|client| format!("{client}.bootstrap.servers={bootstrap}"));
+        let settings = ["producer", "consumer"]
+            .map(|client| format!("{client}.bootstrap.servers={bootstrap}"));
         self.start(ClientKind::Librdkafka, "read", topic, &settings)
     }
 }

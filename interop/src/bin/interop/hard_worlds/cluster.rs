@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use milena::admin::{
-    ConfigAlteration, ConfigResource, ElectionType, NewPartitions, NewTopic, QuotaAlteration, QuotaEntity,
+    ConfigAlteration, ConfigResource, ElectionType, NewPartitions, NewTopic, QuotaAlteration,
+    QuotaEntity,
 };
 use milena::{Admin, TopicPartition};
 use milena_interop::RealKafka;
@@ -25,10 +26,12 @@ const SETTINGS: &str = "auto.create.topics.enable=false auto.leader.rebalance.en
     offsets.topic.num.partitions=1 transaction.state.log.num.partitions=1 \
     group.consumer.min.session.timeout.ms=10000 group.consumer.session.timeout.ms=10000 \
     group.consumer.min.heartbeat.interval.ms=1000 group.consumer.heartbeat.interval.ms=1000 \
-    producer.id.expiration.check.interval.ms=500 transaction.abort.timed.out.transaction.cleanup.interval.ms=1000 \
-    num.network.threads=2 num.io.threads=4 log.cleaner.dedupe.buffer.size=4000000";
+    producer.id.expiration.check.interval.ms=500 \
+    transaction.abort.timed.out.transaction.cleanup.interval.ms=1000 num.network.threads=2 \
+    num.io.threads=4 log.cleaner.dedupe.buffer.size=4000000";
 const STRICT_SETTINGS: &str = "socket.request.max.bytes=1048576 producer.id.expiration.ms=2000 \
-    transactional.id.expiration.ms=6000 transaction.remove.expired.transaction.cleanup.interval.ms=1000";
+    transactional.id.expiration.ms=6000 \
+    transaction.remove.expired.transaction.cleanup.interval.ms=1000";
 
 pub(super) struct Cluster {
     kafka: RealKafka,
@@ -53,7 +56,8 @@ impl Cluster {
         };
         let settings = split_settings(SETTINGS).chain(split_settings(further));
         let builder = RealKafka::builder().brokers(brokers);
-        let kafka = settings.fold(builder, |builder, (key, value)| builder.property(key, value)).start()?;
+        let kafka =
+            settings.fold(builder, |builder, (key, value)| builder.property(key, value)).start()?;
         let admin = Admin::builder(kafka.bootstrap().as_str()).timeout(TIMEOUT).build()?;
         let cluster = Self { kafka, admin, runtime };
         for topic in INTERNAL_TOPICS {
@@ -78,14 +82,17 @@ impl Cluster {
     /// Partition 0 starts at broker `1 + shift`, and each further partition at the next broker.
     fn replicas(&self, layout: TopicLayout, shift: i32) -> Vec<Vec<i32>> {
         let brokers = self.kafka.brokers() as i32;
-        let of_partition = |first| (first..first + layout.replicas).map(|at| 1 + at % brokers).collect();
+        let of_partition =
+            |first| (first..first + layout.replicas).map(|at| 1 + at % brokers).collect();
         (shift..shift + layout.partitions).map(of_partition).collect()
     }
 
     pub(super) fn create_topic(&self, name: &str, layout: TopicLayout) -> Result<()> {
         let topic = NewTopic::new(name).assignments(self.replicas(layout, 0));
         self.call(
-            self.admin.create_topic(topic.configs(split_settings(layout.settings))).wait_for_leaders(),
+            self.admin
+                .create_topic(topic.configs(split_settings(layout.settings)))
+                .wait_for_leaders(),
         )?;
         Ok(())
     }
@@ -95,13 +102,20 @@ impl Cluster {
     }
 
     pub(super) fn grow_topic(&self, name: &str, partitions: i32) -> Result<()> {
-        Ok(self.call(self.admin.create_partitions([NewPartitions::new(name, partitions)]))?.one()?)
+        Ok(self
+            .call(self.admin.create_partitions([NewPartitions::new(name, partitions)]))?
+            .one()?)
     }
 
-    pub(super) fn move_partitions(&self, name: &str, layout: TopicLayout, shift: i32) -> Result<()> {
+    pub(super) fn move_partitions(
+        &self,
+        name: &str,
+        layout: TopicLayout,
+        shift: i32,
+    ) -> Result<()> {
         let targets = (0..).zip(self.replicas(layout, shift));
-        let targets =
-            targets.map(|(partition, replicas)| (TopicPartition::new(name, partition), Some(replicas)));
+        let targets = targets
+            .map(|(partition, replicas)| (TopicPartition::new(name, partition), Some(replicas)));
         self.call(self.admin.alter_partition_reassignments(targets))?.all()?;
         Ok(())
     }
@@ -112,23 +126,34 @@ impl Cluster {
     }
 
     pub(super) fn set_quota(&self, client_id: &str, key: &str, value: f64) -> Result<()> {
-        let alteration = QuotaAlteration::new(QuotaEntity::new().client_id(client_id)).set(key, value);
+        let alteration =
+            QuotaAlteration::new(QuotaEntity::new().client_id(client_id)).set(key, value);
         Ok(self.call(self.admin.alter_client_quotas([alteration]))?.one()?)
     }
 
-    /// Returns the sum of the committed offsets of a group, or `None` if its coordinator is not available.
+    /// Returns the sum of the committed offsets of a group, or `None` if its coordinator is not
+    /// available.
     pub(super) fn committed_records(&self, group: &str) -> Option<i64> {
-        let offsets = self.call(self.admin.list_group_offsets([group]).timeout(DOWNTIME)).ok()?.one().ok()?;
+        let offsets =
+            self.call(self.admin.list_group_offsets([group]).timeout(DOWNTIME)).ok()?.one().ok()?;
         Some(offsets.values().map(|committed| committed.offset).sum())
     }
 
-    /// Waits for `runs` at the barrier, and plays the fault. Returns when all replicas are in sync, and broker 1 is the coordinator again.
-    pub(super) fn play_fault(&self, fault: BrokerFault, barrier: &FaultBarrier, runs: usize) -> Result<()> {
-        // A run that has stalled does not arrive, and a slow one arrives too late. Each reports that itself.
+    /// Waits for `runs` at the barrier, and plays the fault. Returns when all replicas are in sync,
+    /// and broker 1 is the coordinator again.
+    pub(super) fn play_fault(
+        &self,
+        fault: BrokerFault,
+        barrier: &FaultBarrier,
+        runs: usize,
+    ) -> Result<()> {
+        // A run that has stalled does not arrive, and a slow one arrives too late. Each reports
+        // that itself.
         _ = wait_until(|| Ok(barrier.arrived_runs.load(Ordering::Relaxed) == runs));
         let began_at = barrier.began_at.get_or_init(Instant::now);
         eprintln!("{fault:?} of a broker: {:?} of {runs} runs are ready", barrier.arrived_runs);
-        let played = self.interrupt_brokers(fault).and_then(|()| wait_until(|| self.restore_leaders()));
+        let played =
+            self.interrupt_brokers(fault).and_then(|()| wait_until(|| self.restore_leaders()));
         eprintln!("{fault:?} of a broker: over after {} s", began_at.elapsed().as_secs());
         barrier.is_over.store(true, Ordering::Relaxed);
         played.context("the cluster did not recover")
@@ -151,13 +176,16 @@ impl Cluster {
                 (1..=3).try_for_each(|id| self.kafka.kill(id))?;
                 thread::scope(|scope| {
                     let starts = [1, 2, 3].map(|id| scope.spawn(move || self.kafka.start(id)));
-                    starts.into_iter().try_for_each(|start| start.join().expect("a start does not panic"))
+                    starts
+                        .into_iter()
+                        .try_for_each(|start| start.join().expect("a start does not panic"))
                 })
             }
         }
     }
 
-    /// Returns whether broker 1 is the coordinator, with all replicas in sync. The elections also move the leaders of the worlds back.
+    /// Returns whether broker 1 is the coordinator, with all replicas in sync. The elections also
+    /// move the leaders of the worlds back.
     fn restore_leaders(&self) -> Result<bool> {
         _ = self.call(self.admin.elect_all_leaders(ElectionType::Preferred))?;
         let topics = self.call(self.admin.describe_topics(INTERNAL_TOPICS))?.all()?;

@@ -6,7 +6,8 @@ use std::ops::Range;
 use anyhow::{Context as _, Result, bail};
 use milena_interop::record_checker::{DeliverySemantics, ReadHistory, RecordReport, SendStatus};
 
-/// The result of one client in one world. Less is better. [`RecordReport`] defines the first four figures.
+/// The result of one client in one world. Less is better. [`RecordReport`] defines the first four
+/// figures.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Figures {
     pub(super) lost: usize,
@@ -81,10 +82,13 @@ impl RunHistory {
 
     /// Returns the figures that are about records, and the report that names these records.
     pub(super) fn figures(&self) -> (Figures, RecordReport<usize>) {
-        let in_flight = self.in_flight.iter().map(|&number| (number..number + 1, SendStatus::Optional));
-        // Duplicates count in all worlds, because we compare them with those of the other client even where the settings allow them.
-        let report =
-            self.reads.check(self.results.iter().cloned().chain(in_flight), DeliverySemantics::ExactlyOnce);
+        let in_flight =
+            self.in_flight.iter().map(|&number| (number..number + 1, SendStatus::Optional));
+        // Duplicates count in all worlds, because we compare them with those of the other client
+        // even where the settings allow them.
+        let report = self
+            .reads
+            .check(self.results.iter().cloned().chain(in_flight), DeliverySemantics::ExactlyOnce);
         let figures = Figures {
             lost: report.lost.len(),
             doubled: report.doubled.len(),
@@ -123,7 +127,10 @@ mod tests {
             (["ok 0 2, record 0 1", "record 0 0"], none()),
             (["aborted 0 2", "record 0 1"], Figures { phantom: 1, ..none() }),
             (["refused 0 1 too large", "record 0 0"], Figures { phantom: 1, failed: 1, ..none() }),
-            (["failed 0 1 timeout, failed 1 1 timeout", "record 0 0"], Figures { failed: 2, ..none() }),
+            (
+                ["failed 0 1 timeout, failed 1 1 timeout", "record 0 0"],
+                Figures { failed: 2, ..none() },
+            ),
             (["failed 0 3 fenced", "record 0 0"], Figures { lost: 2, failed: 3, ..none() }),
             (["restarted fenced", "closed"], Figures { restarts: 1, ..none() }),
         ];

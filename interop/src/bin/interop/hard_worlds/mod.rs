@@ -1,8 +1,10 @@
-//! `cargo run -p milena-interop -- hard-worlds [NAME...]`: plays hard worlds on a real Kafka. Milena runs beside Java's client, and the
-//! rdkafka package beside librdkafka, with the same settings. Prints a table, and fails where ours is worse. `--help` has the options.
+//! `cargo run -p milena-interop -- hard-worlds [NAME...]`: plays hard worlds on a real Kafka.
+//! Milena runs beside Java's client, and the rdkafka package beside librdkafka, with the same
+//! settings. Prints a table, and fails where ours is worse. `--help` has the options.
 //!
-//! Start with `catalog`, which has the worlds. `play` leads one client through one world, and librdkafka then reads the log. `history`
-//! has the record checker count the defects, and `verdict` compares them. docs/dev/hard-worlds.md has the rules of that comparison.
+//! Start with `catalog`, which has the worlds. `play` leads one client through one world, and
+//! librdkafka then reads the log. `history` has the record checker count the defects, and `verdict`
+//! compares them. docs/dev/hard-worlds.md has the rules of that comparison.
 
 mod catalog;
 mod client;
@@ -34,10 +36,12 @@ struct Options {
     /// Compares only this client.
     #[arg(long, value_parser = ["milena", "drop-in"])]
     only: Option<String>,
-    /// The number of comparisons that run at the same time. Each has up to eight processes, which mostly wait.
+    /// The number of comparisons that run at the same time. Each has up to eight processes, which
+    /// mostly wait.
     #[arg(long, default_value = "8")]
     jobs: NonZeroUsize,
-    /// Plays only the worlds with one of these texts in their name. A text with `^` before it excludes worlds.
+    /// Plays only the worlds with one of these texts in their name. A text with `^` before it
+    /// excludes worlds.
     names: Vec<String>,
 }
 
@@ -54,14 +58,24 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
     if let ["--program", client, arguments @ ..] = arguments {
         return programs::run(client, arguments);
     }
-    let Options { only, jobs, names } = Options::parse_from(["hard-worlds"].iter().chain(arguments));
+    let Options { only, jobs, names } =
+        Options::parse_from(["hard-worlds"].iter().chain(arguments));
     let mut worlds = catalog::worlds();
-    let (excluded, included): (Vec<_>, Vec<_>) = names.iter().partition(|name| name.starts_with('^'));
-    worlds.retain(|world| included.is_empty() || included.iter().any(|name| world.name.contains(*name)));
+    let (excluded, included): (Vec<_>, Vec<_>) =
+        names.iter().partition(|name| name.starts_with('^'));
+    worlds.retain(|world| {
+        included.is_empty() || included.iter().any(|name| world.name.contains(*name))
+    });
     worlds.retain(|world| !excluded.iter().any(|name| world.name.contains(&name[1..])));
-    let pairs = PAIRS.into_iter().filter(|[ours, _]| only.as_ref().is_none_or(|name| name == ours.name()));
+    let pairs =
+        PAIRS.into_iter().filter(|[ours, _]| only.as_ref().is_none_or(|name| name == ours.name()));
     let cases = worlds.iter().flat_map(|world| {
-        pairs.clone().map(move |clients| ComparisonCase { world, clients, tries: Vec::new(), error: None })
+        pairs.clone().map(move |clients| ComparisonCase {
+            world,
+            clients,
+            tries: Vec::new(),
+            error: None,
+        })
     });
     let mut cases: Vec<_> = cases.collect();
     ensure!(!cases.is_empty(), "no world and client match {arguments:?}");
@@ -69,12 +83,18 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 
     println!(
         "\n| world |{}",
-        pairs.map(|[ours, theirs]| format!(" {} | {} |", ours.name(), theirs.name())).collect::<String>()
+        pairs
+            .map(|[ours, theirs]| format!(" {} | {} |", ours.name(), theirs.name()))
+            .collect::<String>()
     );
     let rows: Vec<_> = cases.chunk_by(|one, other| one.world.name == other.world.name).collect();
     println!("|---|{}", "---|---|".repeat(rows[0].len()));
     for row in rows {
-        println!("| {} |{}", row[0].world.name, row.iter().map(ComparisonCase::cells).collect::<String>());
+        println!(
+            "| {} |{}",
+            row[0].world.name,
+            row.iter().map(ComparisonCase::cells).collect::<String>()
+        );
     }
     let failures: Vec<String> = cases.iter().filter_map(ComparisonCase::failure).collect();
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
@@ -83,11 +103,15 @@ pub(crate) fn run(arguments: &[&str]) -> Result<()> {
 }
 
 fn play_all(cases: &mut [ComparisonCase<'_>], jobs: usize) -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let launcher = Launcher::new()?;
-    let cluster_kinds: BTreeSet<ClusterKind> = cases.iter().map(|case| case.world.cluster_kind).collect();
+    let cluster_kinds: BTreeSet<ClusterKind> =
+        cases.iter().map(|case| case.world.cluster_kind).collect();
     let cluster_kinds = Vec::from_iter(cluster_kinds);
-    for cluster_kinds in cluster_kinds.chunk_by(|one, other| one.without_fault() == other.without_fault()) {
+    for cluster_kinds in
+        cluster_kinds.chunk_by(|one, other| one.without_fault() == other.without_fault())
+    {
         let cluster = Cluster::start(cluster_kinds[0], runtime.handle().clone())?;
         for &cluster_kind in cluster_kinds {
             loop {
@@ -96,7 +120,11 @@ fn play_all(cases: &mut [ComparisonCase<'_>], jobs: usize) -> Result<()> {
                     .filter(|case| case.world.cluster_kind == cluster_kind && case.needs_try());
                 // All contests of a round must meet its fault.
                 let open: Vec<_> = open
-                    .take(if matches!(cluster_kind, ClusterKind::Faulty(_)) { jobs } else { usize::MAX })
+                    .take(if matches!(cluster_kind, ClusterKind::Faulty(_)) {
+                        jobs
+                    } else {
+                        usize::MAX
+                    })
                     .collect();
                 if open.is_empty() {
                     break;
@@ -134,7 +162,9 @@ fn play_round(
             });
         }
         match cluster_kind {
-            ClusterKind::Faulty(fault) => environment.cluster.play_fault(fault, environment.barrier, runs),
+            ClusterKind::Faulty(fault) => {
+                environment.cluster.play_fault(fault, environment.barrier, runs)
+            }
             ClusterKind::ThreeBrokers | ClusterKind::OneBroker | ClusterKind::Strict => Ok(()),
         }
     })
@@ -170,7 +200,10 @@ impl ComparisonCase<'_> {
     }
 
     fn verdict(&self) -> Verdict {
-        Verdict::of(&self.tries, Promises::of(self.world, !self.clients[0].has_librdkafka_settings()))
+        Verdict::of(
+            &self.tries,
+            Promises::of(self.world, !self.clients[0].has_librdkafka_settings()),
+        )
     }
 
     fn needs_try(&self) -> bool {
@@ -197,13 +230,18 @@ impl ComparisonCase<'_> {
     fn cells(&self) -> String {
         let Some([ours, theirs]) = self.tries.last() else { return " error | error |".to_owned() };
         let mark = if self.failure().is_some() { "**FAILED** " } else { "" };
-        let tries = if self.tries.len() > 1 { format!(" (try {})", self.tries.len()) } else { String::new() };
+        let tries = if self.tries.len() > 1 {
+            format!(" (try {})", self.tries.len())
+        } else {
+            String::new()
+        };
         format!(" {mark}{}{tries} | {} |", describe(ours), describe(theirs))
     }
 }
 
 fn describe(figures: &Figures) -> String {
-    let Figures { lost, doubled, reordered, phantom, failed, restarts, stalled, seconds, .. } = *figures;
+    let Figures { lost, doubled, reordered, phantom, failed, restarts, stalled, seconds, .. } =
+        *figures;
     let defects = [
         (lost, "lost"),
         (doubled, "doubled"),
@@ -213,7 +251,9 @@ fn describe(figures: &Figures) -> String {
         (restarts, "fatal"),
         (stalled, "stall"),
     ];
-    let defects =
-        defects.iter().filter(|(count, _)| *count > 0).map(|(count, name)| format!(", {count} {name}"));
+    let defects = defects
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, name)| format!(", {count} {name}"));
     format!("{seconds} s{}", defects.collect::<String>())
 }

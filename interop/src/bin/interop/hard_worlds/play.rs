@@ -16,11 +16,13 @@ use super::history::{Figures, RunHistory};
 use super::programs::SendCommand;
 use super::world::{Burst, Role, Step, TopicLayout, World};
 
-/// A client has stalled if it reads no new record for this time, and a wait does not end. That is more than delivery.timeout.ms.
+/// A client has stalled if it reads no new record for this time, and a wait does not end. That is
+/// more than delivery.timeout.ms.
 const STALL_TIMEOUT: Duration = Duration::from_secs(180);
 const CHECK_INTERVAL: Duration = Duration::from_millis(400);
 const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
-const TRICKLE: Burst = Burst { count: 9, size: 200, has_equal_values: false, has_keys: true, is_old: false };
+const TRICKLE: Burst =
+    Burst { count: 9, size: 200, has_equal_values: false, has_keys: true, is_old: false };
 const OLD_RECORD_AGE: Duration = Duration::from_secs(2 * 24 * 3600);
 const KEYS: usize = 1000;
 /// The number of the process that writes the input of a group.
@@ -114,7 +116,8 @@ impl<'a> WorldRun<'a> {
         self.proxy.close_connections();
         if self.world.role != Role::Consume {
             let RunEnvironment { cluster, launcher, .. } = self.environment;
-            let (reader, id) = (launcher.start_reader(output_topic, &cluster.bootstrap())?, next_id());
+            let (reader, id) =
+                (launcher.start_reader(output_topic, &cluster.bootstrap())?, next_id());
             reader.finish()?.iter().try_for_each(|line| self.history.add_line(id, line))?;
         }
         let (figures, report) = self.history.figures();
@@ -131,7 +134,10 @@ impl<'a> WorldRun<'a> {
     fn play_steps(&mut self) -> Result<()> {
         if self.world.role.has_group() {
             let RunEnvironment { cluster, launcher, .. } = self.environment;
-            self.add_process(FEEDER, launcher.start_feeder(self.world, &self.topic, &cluster.bootstrap())?)?;
+            self.add_process(
+                FEEDER,
+                launcher.start_feeder(self.world, &self.topic, &cluster.bootstrap())?,
+            )?;
         }
         self.play_step(Step::Start(0))?;
         self.started_at = Instant::now();
@@ -139,7 +145,9 @@ impl<'a> WorldRun<'a> {
             self.play_step(step)?;
         }
         self.processes.values_mut().for_each(|process| process.program.end_input());
-        self.wait_until("the close", |run| run.processes.values().all(|process| process.is_closed))?;
+        self.wait_until("the close", |run| {
+            run.processes.values().all(|process| process.is_closed)
+        })?;
         // With acks=0, records are still on their way.
         self.wait_until("the end of the connections", |run| !run.proxy.has_connections())
     }
@@ -151,7 +159,10 @@ impl<'a> WorldRun<'a> {
             Step::Trickle(seconds) => (0..seconds).try_for_each(|_| self.trickle())?,
             Step::AwaitBrokerFault => {
                 // The fault does not wait forever for a slow run, which would then pass without it.
-                ensure!(barrier.began_at.get().is_none(), "the fault has begun before this run was ready");
+                ensure!(
+                    barrier.began_at.get().is_none(),
+                    "the fault has begun before this run was ready"
+                );
                 barrier.arrived_runs.fetch_add(1, Ordering::Relaxed);
                 while !barrier.is_over.load(Ordering::Relaxed) {
                     self.trickle()?;
@@ -163,7 +174,8 @@ impl<'a> WorldRun<'a> {
             Step::SetLink(link) => self.proxy.set_link(link),
             Step::CloseConnections => self.proxy.close_connections(),
             Step::Start(member) => {
-                let settings = self.client.settings(self.world, &self.proxy.bootstrap(), &self.topic, member);
+                let settings =
+                    self.client.settings(self.world, &self.proxy.bootstrap(), &self.topic, member);
                 self.add_process(
                     member,
                     launcher.start(self.client, self.world.role.name(), &self.topic, &settings)?,
@@ -188,7 +200,9 @@ impl<'a> WorldRun<'a> {
             Step::StallHandler(duration) => {
                 self.program(0)?.write(&format!("stall {}\n", duration.as_millis()));
             }
-            Step::SetTopicConfig(key, value) => cluster.set_topic_config(&self.topic, key, value)?,
+            Step::SetTopicConfig(key, value) => {
+                cluster.set_topic_config(&self.topic, key, value)?
+            }
             Step::MovePartitions => {
                 self.partition_moves += 1;
                 cluster.move_partitions(&self.topic, self.world.topic, self.partition_moves)?;
@@ -196,7 +210,8 @@ impl<'a> WorldRun<'a> {
             Step::GrowTopicTo(partitions) => cluster.grow_topic(&self.topic, partitions)?,
             Step::RecreateTopic(partitions) => {
                 cluster.delete_topic(&self.topic)?;
-                cluster.create_topic(&self.topic, TopicLayout { partitions, ..self.world.topic })?;
+                cluster
+                    .create_topic(&self.topic, TopicLayout { partitions, ..self.world.topic })?;
                 self.history.excuse_deleted_records();
             }
         }
@@ -204,8 +219,10 @@ impl<'a> WorldRun<'a> {
     }
 
     fn add_process(&mut self, member: usize, program: Program) -> Result<()> {
-        self.processes
-            .insert(member, ClientProcess { program, id: next_id(), is_ready: false, is_closed: false });
+        self.processes.insert(
+            member,
+            ClientProcess { program, id: next_id(), is_ready: false, is_closed: false },
+        );
         self.wait_until("the start", |run| run.processes[&member].is_ready)
     }
 
@@ -222,7 +239,8 @@ impl<'a> WorldRun<'a> {
     fn send(&mut self, burst: Burst) -> Result<()> {
         self.end_transaction()?;
         let has_group = self.world.role.has_group();
-        let old_timestamp = (SystemTime::UNIX_EPOCH.elapsed()? - OLD_RECORD_AGE).as_millis().try_into()?;
+        let old_timestamp =
+            (SystemTime::UNIX_EPOCH.elapsed()? - OLD_RECORD_AGE).as_millis().try_into()?;
         let command = SendCommand {
             numbers: self.sent_records..self.sent_records + burst.count,
             size: burst.size,
@@ -250,9 +268,15 @@ impl<'a> WorldRun<'a> {
         self.end_transaction()?;
         self.wait_until("the results", |run| run.history.in_flight.is_empty())?;
         if self.world.role.has_group() {
-            ensure!(self.history.failed_records == 0, "the input has failed: {:?}", self.history.first_error);
+            ensure!(
+                self.history.failed_records == 0,
+                "the input has failed: {:?}",
+                self.history.first_error
+            );
             let (cluster, sent) = (self.environment.cluster, i64::try_from(self.sent_records)?);
-            self.wait_until("the commits", |run| cluster.committed_records(&run.topic) >= Some(sent))?;
+            self.wait_until("the commits", |run| {
+                cluster.committed_records(&run.topic) >= Some(sent)
+            })?;
         }
         Ok(())
     }
@@ -269,8 +293,10 @@ impl<'a> WorldRun<'a> {
                 return Ok(());
             }
             if has_crash || Instant::now() > deadline {
-                let mut text =
-                    format!("{} while waiting for {what}", if has_crash { "crashed" } else { "timed out" });
+                let mut text = format!(
+                    "{} while waiting for {what}",
+                    if has_crash { "crashed" } else { "timed out" }
+                );
                 for (member, process) in self.processes.range(..FEEDER) {
                     text += &format!("\nprocess {member}:\n{}", process.program.tail());
                 }
@@ -280,7 +306,8 @@ impl<'a> WorldRun<'a> {
         }
     }
 
-    /// Adds the new lines of all processes to the history. Returns whether a process has ended without its close.
+    /// Adds the new lines of all processes to the history. Returns whether a process has ended
+    /// without its close.
     fn read_output(&mut self) -> Result<bool> {
         let mut has_crash = false;
         for process in self.processes.values_mut() {

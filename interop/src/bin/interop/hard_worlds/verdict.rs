@@ -18,7 +18,9 @@ impl Promises {
         let has = |setting| world.producer_settings.contains(setting);
         let loses_nothing = !has("acks=0") && !has("acks=1");
         let is_exactly_once = match world.role {
-            Role::Produce => has("enable.idempotence=true") || (is_idempotent_by_default && loses_nothing),
+            Role::Produce => {
+                has("enable.idempotence=true") || (is_idempotent_by_default && loses_nothing)
+            }
             Role::Transact | Role::Copy => true,
             Role::Consume => false,
         };
@@ -40,8 +42,12 @@ pub(super) type FigurePair = [Figures; 2];
 impl Verdict {
     pub(super) fn of(tries: &[FigurePair], promises: Promises) -> Self {
         let worse: Vec<_> = tries.iter().map(|pair| worse_figures(pair, promises)).collect();
-        let broken: Vec<_> =
-            worse.iter().flatten().filter(|(_, is_promised)| *is_promised).map(|&(name, _)| name).collect();
+        let broken: Vec<_> = worse
+            .iter()
+            .flatten()
+            .filter(|(_, is_promised)| *is_promised)
+            .map(|&(name, _)| name)
+            .collect();
         if !broken.is_empty() {
             return Self::Worse(broken);
         }
@@ -66,7 +72,8 @@ fn worse_figures([ours, theirs]: &FigurePair, promises: Promises) -> Vec<(&'stat
     let count_limit = |theirs: usize| if theirs == 0 { 0 } else { 2 * theirs + 20 };
     // A client that gives up, or loses records, needs less time and traffic.
     let did_less = theirs.failed + theirs.lost > ours.failed + ours.lost || theirs.stalled > 0;
-    let cost_limit = |theirs: usize, slack| if did_less { usize::MAX } else { theirs + theirs / 5 + slack };
+    let cost_limit =
+        |theirs: usize, slack| if did_less { usize::MAX } else { theirs + theirs / 5 + slack };
     // Records that the other client loses in silence are no better than errors.
     let figures = [
         ("lost", ours.lost, count_limit(theirs.lost), promises.loses_nothing),
@@ -95,7 +102,10 @@ mod tests {
     }
 
     fn verdict(settings: &'static str, tries: &[FigurePair]) -> Verdict {
-        Verdict::of(tries, Promises::of(&World::new(Role::Produce, "test").producer(settings), true))
+        Verdict::of(
+            tries,
+            Promises::of(&World::new(Role::Produce, "test").producer(settings), true),
+        )
     }
 
     fn defects() -> [(&'static str, Figures); 9] {

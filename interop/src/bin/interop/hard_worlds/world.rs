@@ -8,7 +8,8 @@ use milena_interop::proxy::Link;
 pub(super) struct World {
     pub(super) name: String,
     pub(super) role: Role,
-    /// `KEY=VALUE` with Java's names, separated by spaces. `{member}` stands for the number of the process.
+    /// `KEY=VALUE` with Java's names, separated by spaces. `{member}` stands for the number of the
+    /// process.
     pub(super) producer_settings: &'static str,
     pub(super) consumer_settings: &'static str,
     /// Further settings of the Milena producer that writes the input of a group.
@@ -26,7 +27,8 @@ pub(super) struct World {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Produce,
-    /// Each burst is a transaction. It stays open until the next burst, and every fourth is aborted.
+    /// Each burst is a transaction. It stays open until the next burst, and every fourth is
+    /// aborted.
     Transact,
     Consume,
     Copy,
@@ -46,11 +48,13 @@ pub(super) enum ClusterKind {
     Faulty(BrokerFault),
     ThreeBrokers,
     OneBroker,
-    /// One broker that takes requests of at most 1 MiB, and forgets idle producers and transactional ids after seconds.
+    /// One broker that takes requests of at most 1 MiB, and forgets idle producers and
+    /// transactional ids after seconds.
     Strict,
 }
 
-/// Broker 1 is the coordinator of all groups and transactions, and leads the first partition of each topic.
+/// Broker 1 is the coordinator of all groups and transactions, and leads the first partition of
+/// each topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BrokerFault {
     Restart,

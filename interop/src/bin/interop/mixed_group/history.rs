@@ -7,7 +7,8 @@
 //! | `consumed PARTITION OFFSET VALUE` | the member handled a record; the value of each record is its offset |
 //! | `committed BEFORE AFTER PARTITION OFFSET` | a commit succeeded; with the member's generation before and after it |
 //!
-//! With KIP-848, the generation is the member epoch. The order of lines from different members does not matter.
+//! With KIP-848, the generation is the member epoch. The order of lines from different members does
+//! not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,7 +19,8 @@ use milena_interop::record_checker::ReadHistory;
 /// What all members have reported so far.
 #[derive(Default)]
 pub(crate) struct GroupHistory {
-    /// For each member, its partitions with the next offset that it must consume, if it has consumed one.
+    /// For each member, its partitions with the next offset that it must consume, if it has
+    /// consumed one.
     positions: BTreeMap<String, BTreeMap<i64, Option<i64>>>,
     /// The owner, by generation and partition.
     owners: BTreeMap<(i64, i64), String>,
@@ -71,8 +73,12 @@ impl GroupHistory {
     fn claim(&mut self, member: &str, generation: i64, partition: i64) -> Result<()> {
         // A member that was just fenced has no generation.
         if generation > 0 {
-            let owner = self.owners.entry((generation, partition)).or_insert_with(|| member.to_owned());
-            ensure!(owner == member, "{owner} also owns partition {partition} in generation {generation}");
+            let owner =
+                self.owners.entry((generation, partition)).or_insert_with(|| member.to_owned());
+            ensure!(
+                owner == member,
+                "{owner} also owns partition {partition} in generation {generation}"
+            );
         }
         Ok(())
     }
@@ -84,14 +90,16 @@ impl GroupHistory {
     /// Whether the member has committed at least `offset` for a partition.
     pub(crate) fn has_committed(&self, member: &str, partition: i64, offset: i64) -> bool {
         let mut commits = self.commits.iter();
-        commits
-            .any(|(key, committed)| key.1 == partition && *committed >= offset && self.owners[key] == member)
+        commits.any(|(key, committed)| {
+            key.1 == partition && *committed >= offset && self.owners[key] == member
+        })
     }
 }
 
 impl fmt::Display for GroupHistory {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let generations = self.owners.keys().map(|(generation, _)| generation).collect::<BTreeSet<_>>().len();
+        let generations =
+            self.owners.keys().map(|(generation, _)| generation).collect::<BTreeSet<_>>().len();
         write!(f, "{} commits, {generations} generations", self.commit_count)
     }
 }

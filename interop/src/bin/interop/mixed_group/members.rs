@@ -20,7 +20,8 @@ pub(crate) struct Members {
 impl Members {
     pub(crate) fn start(&mut self, library: Library, arguments: &[&str]) -> Result<()> {
         self.starts += 1;
-        self.running.insert(library, (format!("{library:?}-{}", self.starts), library.start(arguments)?));
+        self.running
+            .insert(library, (format!("{library:?}-{}", self.starts), library.start(arguments)?));
         Ok(())
     }
 
@@ -37,7 +38,8 @@ impl Members {
         Ok(())
     }
 
-    /// Whether the members have equal shares of the partitions, and have committed at least `offset` for each.
+    /// Whether the members have equal shares of the partitions, and have committed at least
+    /// `offset` for each.
     pub(crate) fn have_reached(&self, offset: i64) -> bool {
         let mut committed = Vec::new();
         for (name, _) in self.running.values() {
@@ -46,7 +48,9 @@ impl Members {
                 return false;
             }
             committed.extend(
-                owned.into_iter().filter(|partition| self.history.has_committed(name, *partition, offset)),
+                owned
+                    .into_iter()
+                    .filter(|partition| self.history.has_committed(name, *partition, offset)),
             );
         }
         committed.sort_unstable();
@@ -65,5 +69,7 @@ impl Members {
 }
 
 fn add_lines(history: &mut GroupHistory, name: &str, lines: &[String]) -> Result<()> {
-    lines.iter().try_for_each(|line| history.add(name, line).with_context(|| format!("{name}: `{line}`")))
+    lines
+        .iter()
+        .try_for_each(|line| history.add(name, line).with_context(|| format!("{name}: `{line}`")))
 }

@@ -1,4 +1,5 @@
-//! Milena as a member of the group, in its own process so that it can be killed. `history` describes the output.
+//! Milena as a member of the group, in its own process so that it can be killed. `history`
+//! describes the output.
 
 use anyhow::Result;
 use milena::consumer::{GroupControl, OffsetReset, RebalanceListener};
@@ -9,7 +10,8 @@ use crate::support::exit_with_input;
 /// Reads in a group until the input ends.
 pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str, protocol: &str) -> Result<()> {
     exit_with_input();
-    let builder = Consumer::builder(bootstrap).group(group).auto_offset_reset(OffsetReset::Earliest);
+    let builder =
+        Consumer::builder(bootstrap).group(group).auto_offset_reset(OffsetReset::Earliest);
     let builder = match protocol {
         "consumer" => builder.set("group.protocol", protocol),
         assignor => builder
@@ -30,12 +32,15 @@ pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str, protocol: &st
         }
         let topic_partition = TopicPartition::new(topic, partition);
         if control.lag(&topic_partition).is_some_and(|lag| lag > 0) {
-            // A poll returns one batch, here one record. With a commit for each, the member could not catch up.
+            // A poll returns one batch, here one record. With a commit for each, the member could
+            // not catch up.
             continue;
         }
         let before = generation();
         match control.commit_offsets([(topic_partition, records.next_offset)]).await {
-            Ok(()) => println!("committed {before} {} {partition} {}", generation(), records.next_offset),
+            Ok(()) => {
+                println!("committed {before} {} {partition} {}", generation(), records.next_offset)
+            }
             Err(error) => eprintln!("not committed: {error}"),
         }
     }
@@ -54,7 +59,11 @@ impl RebalanceListener for PrintingListener {
         Ok(())
     }
 
-    async fn revoked(&mut self, _: &GroupControl, partitions: &[TopicPartition]) -> milena::Result<()> {
+    async fn revoked(
+        &mut self,
+        _: &GroupControl,
+        partitions: &[TopicPartition],
+    ) -> milena::Result<()> {
         println!("revoked{}", numbers(partitions));
         Ok(())
     }

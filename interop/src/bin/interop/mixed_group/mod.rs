@@ -1,12 +1,16 @@
-//! Members of Milena, the Java client, librdkafka and franz-go share one group, while members and brokers are killed.
+//! Members of Milena, the Java client, librdkafka and franz-go share one group, while members and
+//! brokers are killed.
 //!
-//! `cargo run -p milena-interop -- mixed-group [CLUSTER PROTOCOL…]` runs the given cases, or all of [`CASES`]. CLUSTER is
-//! `embedded` or a version of Kafka. PROTOCOL is `range` or `cooperative-sticky` for a classic group, and `consumer` for KIP-848. With a
-//! list such as `range,consumer,range`, the members return with the next protocol: a rolling upgrade and downgrade.
+//! `cargo run -p milena-interop -- mixed-group [CLUSTER
+//! PROTOCOL…]` runs the given cases, or all of [`CASES`]. CLUSTER is `embedded` or a version of
+//! Kafka. PROTOCOL is `range` or `cooperative-sticky` for a classic group, and `consumer` for
+//! KIP-848. With a list such as `range,consumer,range`, the members return with the next protocol:
+//! a rolling upgrade and downgrade.
 //!
-//! Each member is killed in turn, together with a broker; every second time that is the coordinator. Records arrive all the time.
-//! The record checker verifies that each record is consumed. `history` checks that no member skips one, that no partition has two owners
-//! in a generation, and that no commit goes back within a generation.
+//! Each member is killed in turn, together with a broker; every second time that is the
+//! coordinator. Records arrive all the time. The record checker verifies that each record is
+//! consumed. `history` checks that no member skips one, that no partition has two owners in a
+//! generation, and that no commit goes back within a generation.
 
 mod history;
 mod members;
@@ -28,7 +32,12 @@ use crate::support::{
 const CASES: [(&str, &[&str]); 3] = [
     (
         "embedded",
-        &["range", "cooperative-sticky", "consumer", "cooperative-sticky,consumer,cooperative-sticky"],
+        &[
+            "range",
+            "cooperative-sticky",
+            "consumer",
+            "cooperative-sticky,consumer,cooperative-sticky",
+        ],
     ),
     ("4.4.0", &["cooperative-sticky", "consumer"]),
     ("3.9.1", &["range"]),
@@ -41,7 +50,9 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
             return milena_member::run(bootstrap, topic, group, protocol).await;
         }
         [] => CASES.to_vec(),
-        [_] => bail!("name a cluster and a protocol, for example `embedded consumer` or `3.9.1 range`"),
+        [_] => {
+            bail!("name a cluster and a protocol, for example `embedded consumer` or `3.9.1 range`")
+        }
         [cluster, protocols @ ..] => vec![(*cluster, protocols)],
     };
     for (cluster, cases) in cases {
@@ -50,10 +61,13 @@ pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
             let started_at = Instant::now();
             let mut case = Case::new(&brokers, protocols.replace(',', "-")).await?;
             let outcome = case.run(&protocols.split(',').collect::<Vec<_>>()).await;
-            let report =
-                outcome.with_context(|| format!("{cluster} {protocols} failed{}", case.members.tails()))?;
+            let report = outcome
+                .with_context(|| format!("{cluster} {protocols} failed{}", case.members.tails()))?;
             let history = &case.members.history;
-            println!("{cluster} {protocols}: ok in {:.0?}: {report}, {history}", started_at.elapsed());
+            println!(
+                "{cluster} {protocols}: ok in {:.0?}: {report}, {history}",
+                started_at.elapsed()
+            );
         }
     }
     Ok(())
@@ -84,9 +98,12 @@ impl<'a> Case<'a> {
         let mut end = self.wait_for_progress().await?;
         for protocol in protocols.iter().skip(usize::from(protocols.len() > 1)) {
             for (round, library) in Library::ALL.into_iter().enumerate() {
-                let coordinator = wait_for_replicas(&self.admin, &["__consumer_offsets", &self.name]).await?;
+                let coordinator =
+                    wait_for_replicas(&self.admin, &["__consumer_offsets", &self.name]).await?;
                 let broker = if round % 2 == 1 { coordinator } else { coordinator % BROKERS + 1 };
-                eprintln!("killing {library:?} and broker {broker}; the coordinator is {coordinator}");
+                eprintln!(
+                    "killing {library:?} and broker {broker}; the coordinator is {coordinator}"
+                );
                 self.members.kill(library)?;
                 self.brokers.kill(broker)?;
                 self.wait_for_progress().await?;
@@ -102,14 +119,21 @@ impl<'a> Case<'a> {
     }
 
     fn start_member(&mut self, library: Library, protocol: &str) -> Result<()> {
-        self.members.start(library, &["member", &self.brokers.bootstrap(), &self.name, &self.name, protocol])
+        self.members.start(
+            library,
+            &["member", &self.brokers.bootstrap(), &self.name, &self.name, protocol],
+        )
     }
 
-    /// Waits until the members share the partitions evenly, and have committed records that are not sent yet. Returns that offset.
+    /// Waits until the members share the partitions evenly, and have committed records that are not
+    /// sent yet. Returns that offset.
     async fn wait_for_progress(&mut self) -> Result<i64> {
         let (offset, started_at) = (*self.sent.borrow() + 2, Instant::now());
         while !self.members.have_reached(offset) {
-            ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for commits of offset {offset}");
+            ensure!(
+                started_at.elapsed() < TIMEOUT,
+                "timed out waiting for commits of offset {offset}"
+            );
             self.sent.changed().await?;
             self.members.read_output()?;
         }

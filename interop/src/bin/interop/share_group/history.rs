@@ -1,7 +1,8 @@
 //! [`QueueHistory`]: collects the output of the workers.
 //!
-//! A line is `EVENT PARTITION OFFSET VALUE`. A worker prints `accept`, `reject` or `release` before it acknowledges a record, and
-//! `confirmed` when the broker has saved an accept or a reject. After any input, it prints `hold` for its next records, and hangs.
+//! A line is `EVENT PARTITION OFFSET VALUE`. A worker prints `accept`, `reject` or `release` before
+//! it acknowledges a record, and `confirmed` when the broker has saved an accept or a reject. After
+//! any input, it prints `hold` for its next records, and hangs.
 
 use std::collections::BTreeMap;
 

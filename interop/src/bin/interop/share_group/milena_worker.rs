@@ -1,4 +1,5 @@
-//! Milena as a member of the share group, in its own process so that it can be killed. `history` describes the input and the output.
+//! Milena as a member of the share group, in its own process so that it can be killed. `history`
+//! describes the input and the output.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +11,10 @@ static MUST_HOLD: AtomicBool = AtomicBool::new(false);
 /// Works until the input ends.
 pub(crate) async fn run(bootstrap: &str, topic: &str, group: &str) -> Result<()> {
     std::thread::spawn(|| {
-        std::io::stdin().lines().map_while(Result::ok).for_each(|_| MUST_HOLD.store(true, Ordering::Relaxed));
+        std::io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .for_each(|_| MUST_HOLD.store(true, Ordering::Relaxed));
         std::process::exit(0);
     });
     let mut consumer = Consumer::builder(bootstrap)
@@ -47,5 +51,10 @@ fn decide(record: &ShareRecord) -> (&'static str, fn(&ShareRecord)) {
 }
 
 fn print(event: &str, record: &ShareRecord) {
-    println!("{event} {} {} {}", record.partition, record.offset, record.value_str().unwrap_or_default());
+    println!(
+        "{event} {} {} {}",
+        record.partition,
+        record.offset,
+        record.value_str().unwrap_or_default()
+    );
 }

@@ -1,10 +1,11 @@
 //! Milena and the Java client work in one share group, while members and brokers are killed.
 //!
-//! `cargo run -p milena-interop -- share-group [CLUSTER…]`, where CLUSTER is `embedded` or a version of Kafka.
+//! `cargo run -p milena-interop -- share-group [CLUSTER…]`, where CLUSTER is `embedded` or a
+//! version of Kafka.
 //!
-//! Each member is killed twice while it holds records: together with the share coordinator, and with the group coordinator. These brokers
-//! also lead partitions, and records arrive all the time. Each record must be accepted or rejected in the end, and no record may be
-//! settled twice.
+//! Each member is killed twice while it holds records: together with the share coordinator, and
+//! with the group coordinator. These brokers also lead partitions, and records arrive all the time.
+//! Each record must be accepted or rejected in the end, and no record may be settled twice.
 
 mod history;
 mod milena_worker;
@@ -20,7 +21,9 @@ use milena_interop::record_checker::{DeliverySemantics, RecordReport};
 use tokio::sync::watch;
 
 use self::history::QueueHistory;
-use crate::support::{Brokers, Library, PARTITIONS, TIMEOUT, input_sends, start_input, wait_for_replicas};
+use crate::support::{
+    Brokers, Library, PARTITIONS, TIMEOUT, input_sends, start_input, wait_for_replicas,
+};
 
 /// The name of the group and of the topic.
 const NAME: &str = "queue";
@@ -30,18 +33,26 @@ const COORDINATOR_TOPICS: [&str; 2] = ["__share_group_state", "__consumer_offset
 #[tokio::main]
 pub(crate) async fn run(arguments: &[&str]) -> Result<()> {
     let clusters = match arguments {
-        ["worker", bootstrap, topic, group] => return milena_worker::run(bootstrap, topic, group).await,
+        ["worker", bootstrap, topic, group] => {
+            return milena_worker::run(bootstrap, topic, group).await;
+        }
         [] => vec!["embedded", "4.4.0"],
         clusters => clusters.to_vec(),
     };
     for cluster in clusters {
         let (started_at, mut case) = (Instant::now(), QueueCase::start(cluster).await?);
         let report = case.run().await.with_context(|| {
-            let tails =
-                case.workers.iter().map(|(library, worker)| format!("\n{library:?}:\n{}", worker.tail()));
+            let tails = case
+                .workers
+                .iter()
+                .map(|(library, worker)| format!("\n{library:?}:\n{}", worker.tail()));
             format!("{cluster} failed; {}{}", case.check_processed(), String::from_iter(tails))
         })?;
-        println!("{cluster}: ok in {:.0?}: {report}: {:?}", started_at.elapsed(), case.history.counts);
+        println!(
+            "{cluster}: ok in {:.0?}: {report}: {:?}",
+            started_at.elapsed(),
+            case.history.counts
+        );
     }
     Ok(())
 }
@@ -66,7 +77,14 @@ impl QueueCase {
             .set("share.auto.offset.reset", "earliest");
         admin.incremental_alter_configs([earliest]).await?.one()?;
         let sent = start_input(&brokers.bootstrap(), NAME).await?;
-        Ok(Self { workers: BTreeMap::new(), history: QueueHistory::default(), admin, sent, end: 0, brokers })
+        Ok(Self {
+            workers: BTreeMap::new(),
+            history: QueueHistory::default(),
+            admin,
+            sent,
+            end: 0,
+            brokers,
+        })
     }
 
     async fn run(&mut self) -> Result<RecordReport<(i64, i64)>> {
@@ -74,7 +92,11 @@ impl QueueCase {
         self.wait_for_progress().await?;
         for topic in COORDINATOR_TOPICS {
             for library in LIBRARIES {
-                wait_for_replicas(&self.admin, &[NAME, COORDINATOR_TOPICS[0], COORDINATOR_TOPICS[1]]).await?;
+                wait_for_replicas(
+                    &self.admin,
+                    &[NAME, COORDINATOR_TOPICS[0], COORDINATOR_TOPICS[1]],
+                )
+                .await?;
                 let broker = wait_for_replicas(&self.admin, &[topic]).await?;
                 eprintln!("killing {library:?} and broker {broker}, the leader of {topic}");
                 self.kill_with_records(library).await?;
@@ -85,12 +107,14 @@ impl QueueCase {
                 self.wait_for_progress().await?;
             }
         }
-        self.wait_until("the start offsets", async |case| case.has_saved().await.unwrap_or(false)).await?;
+        self.wait_until("the start offsets", async |case| case.has_saved().await.unwrap_or(false))
+            .await?;
         self.check_processed().into_result()
     }
 
     fn start_worker(&mut self, library: Library) -> Result<()> {
-        self.workers.insert(library, library.start(&["worker", &self.brokers.bootstrap(), NAME, NAME])?);
+        self.workers
+            .insert(library, library.start(&["worker", &self.brokers.bootstrap(), NAME, NAME])?);
         Ok(())
     }
 
@@ -105,7 +129,8 @@ impl QueueCase {
         lines.iter().try_for_each(|line| self.history.add(library, line))
     }
 
-    /// Waits until each worker has settled records, and all records up to an offset that is not sent yet are processed.
+    /// Waits until each worker has settled records, and all records up to an offset that is not
+    /// sent yet are processed.
     async fn wait_for_progress(&mut self) -> Result<()> {
         for library in Vec::from_iter(self.workers.keys().copied()) {
             let before = self.history.count(library, "confirmed");
@@ -118,7 +143,8 @@ impl QueueCase {
         self.wait_until("all records", async |case| case.check_processed().lost.is_empty()).await
     }
 
-    /// A record is redelivered if its acknowledgement was not saved, so the workers may process it more than once.
+    /// A record is redelivered if its acknowledgement was not saved, so the workers may process it
+    /// more than once.
     fn check_processed(&self) -> RecordReport<(i64, i64)> {
         self.history
             .processed
@@ -140,10 +166,14 @@ impl QueueCase {
             ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for {what}");
             self.sent.changed().await?;
             for (library, worker) in &mut self.workers {
-                worker.available_lines()?.iter().try_for_each(|line| self.history.add(*library, line))?;
+                worker
+                    .available_lines()?
+                    .iter()
+                    .try_for_each(|line| self.history.add(*library, line))?;
             }
         }
-        // A kill can swallow a confirmation, so none is required. But the broker must never confirm a record twice.
+        // A kill can swallow a confirmation, so none is required. But the broker must never confirm
+        // a record twice.
         let sends = input_sends(0, *self.sent.borrow());
         let confirmations = self.history.confirmed.check(sends, DeliverySemantics::ExactlyOnce);
         confirmations.into_result().map(drop).context("wrong confirmations")

@@ -35,7 +35,9 @@ impl Brokers {
     pub(crate) async fn start(name: &str) -> Result<Self> {
         if name == "embedded" {
             let builder = EmbeddedCluster::builder().brokers(BROKERS).configure(|config| {
-                SETTINGS.iter().for_each(|(key, value)| config.set(key, value).expect("a broker setting"));
+                SETTINGS
+                    .iter()
+                    .for_each(|(key, value)| config.set(key, value).expect("a broker setting"));
             });
             return Ok(Self::Embedded(Box::new(builder.start().await?)));
         }

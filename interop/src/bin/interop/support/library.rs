@@ -31,9 +31,14 @@ impl Library {
                     "worker" => "Worker",
                     _ => "Copier",
                 };
-                tools::start(&format!("{}/clients/java/{class}.java", env!("CARGO_MANIFEST_DIR")), arguments)
+                tools::start(
+                    &format!("{}/clients/java/{class}.java", env!("CARGO_MANIFEST_DIR")),
+                    arguments,
+                )
             }
-            Self::Librdkafka => Client::Librdkafka.start(arguments)?.context("cannot install librdkafka"),
+            Self::Librdkafka => {
+                Client::Librdkafka.start(arguments)?.context("cannot install librdkafka")
+            }
             Self::FranzGo => Client::FranzGo.start(arguments)?.context("cannot install franz-go"),
         }
     }

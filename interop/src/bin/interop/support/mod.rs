@@ -29,30 +29,41 @@ pub(crate) async fn create_topic(bootstrap: &str, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// Creates a topic, and sends records to it until the result is dropped. The result has the number of records in each partition.
+/// Creates a topic, and sends records to it until the result is dropped. The result has the number
+/// of records in each partition.
 pub(crate) async fn start_input(bootstrap: &str, topic: &str) -> Result<watch::Receiver<i64>> {
     create_topic(bootstrap, topic).await?;
     let (count, sent) = watch::channel(0);
     let producing = produce(Producer::builder(bootstrap).build()?, topic.to_owned(), count);
-    tokio::spawn(async { producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}")) });
+    tokio::spawn(async {
+        producing.await.inspect_err(|error| eprintln!("the producer failed: {error:#}"))
+    });
     Ok(sent)
 }
 
-/// Returns the partitions and offsets of the input for the record checker. The records below the offset `end` are required. The later
-/// ones, up to the offset `sent` that the producer has reached, may still be in flight.
+/// Returns the partitions and offsets of the input for the record checker. The records below the
+/// offset `end` are required. The later ones, up to the offset `sent` that the producer has
+/// reached, may still be in flight.
 pub(crate) fn input_sends(end: i64, sent: i64) -> [(Vec<(i64, i64)>, SendStatus); 2] {
     let records = |offsets: Range<i64>| {
-        offsets.flat_map(|offset| (0..PARTITIONS.into()).map(move |partition| (partition, offset))).collect()
+        offsets
+            .flat_map(|offset| (0..PARTITIONS.into()).map(move |partition| (partition, offset)))
+            .collect()
     };
     [(records(0..end), SendStatus::Acknowledged), (records(end..sent + 1), SendStatus::Optional)]
 }
 
-/// Waits until all replicas of the topics are in sync. Returns the leader of the first partition of the first topic.
+/// Waits until all replicas of the topics are in sync. Returns the leader of the first partition of
+/// the first topic.
 pub(crate) async fn wait_for_replicas(admin: &Admin, topics: &[&str]) -> Result<i32> {
     let (started_at, mut ticks) = (Instant::now(), interval(TICK));
     loop {
         let topics = admin.describe_topics(topics.iter().copied()).await?.all()?;
-        if topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.isr.len() == 3) {
+        if topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .all(|partition| partition.isr.len() == 3)
+        {
             return topics[0].partitions[0].leader.context("the partition has no leader");
         }
         ensure!(started_at.elapsed() < TIMEOUT, "timed out waiting for replicas: {topics:?}");
@@ -60,7 +71,8 @@ pub(crate) async fn wait_for_replicas(admin: &Admin, topics: &[&str]) -> Result<
     }
 }
 
-/// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as a wrong value in the next one.
+/// Sends records whose value is their offset, until `count` has no receiver. A lost record shows as
+/// a wrong value in the next one.
 async fn produce(producer: Producer, topic: String, count: watch::Sender<i64>) -> Result<()> {
     let (mut ticks, mut offset) = (interval(TICK), 0);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

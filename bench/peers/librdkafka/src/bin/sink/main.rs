@@ -1,13 +1,14 @@
 //! Copies a topic to PostgreSQL with a hand-written loop on librdkafka, and prints the results.
 //!
-//! The loop does as little as it can: it copies no value, commits asynchronously, and handles neither errors nor rebalances.
+//! The loop does as little as it can: it copies no value, commits asynchronously, and handles
+//! neither errors nor rebalances.
 
 mod table;
 
 use clap::Parser;
+use rdkafka::Message;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::Message;
 use std::time::{Duration, Instant};
 use table::{Rows, Table};
 

@@ -1,4 +1,5 @@
-//! The PostgreSQL table of the sinks. Milena's sink uses this file too, so that both do the same work in the database.
+//! The PostgreSQL table of the sinks. Milena's sink uses this file too, so that both do the same
+//! work in the database.
 
 use tokio_postgres::{Client, Error, NoTls, Statement};
 
@@ -32,7 +33,8 @@ impl Table {
             CREATE TABLE records (partition_id int, record_offset bigint, value bytea, PRIMARY KEY (partition_id, record_offset));
             CHECKPOINT";
         client.batch_execute(create).await?;
-        let insert = "INSERT INTO records SELECT * FROM unnest($1::int[], $2::bigint[], $3::bytea[]) ON CONFLICT DO NOTHING";
+        let insert = "INSERT INTO records SELECT * FROM unnest($1::int[], $2::bigint[], \
+            $3::bytea[]) ON CONFLICT DO NOTHING";
         let insert = client.prepare(insert).await?;
         Ok(Self { client, insert })
     }
@@ -44,10 +46,13 @@ impl Table {
 
     /// Prints a line of results. The records are counted in the database.
     pub async fn print_results(&self, wall_s: f64, cpu_s: f64) -> Result<(), Error> {
-        let totals = self.client.query_one("SELECT count(*), sum(length(value)) FROM records", &[]).await?;
+        let totals =
+            self.client.query_one("SELECT count(*), sum(length(value)) FROM records", &[]).await?;
         let (records, bytes): (i64, i64) = (totals.get(0), totals.get(1));
         let (rate, cpu_us) = (records as f64 / wall_s, cpu_s * 1e6 / records as f64);
-        println!(r#"{{"consumed":{records},"bytes":{bytes},"rec_per_s":{rate},"cpu_us_per_rec":{cpu_us}}}"#);
+        println!(
+            r#"{{"consumed":{records},"bytes":{bytes},"rec_per_s":{rate},"cpu_us_per_rec":{cpu_us}}}"#
+        );
         Ok(())
     }
 }

@@ -9,8 +9,8 @@ use milena_storage::EpochEntry;
 
 use crate::cluster_state::{ClusterState, PartitionRegistration};
 use crate::control_plane::controller::{
-    ConfigChange, ConfigOp, ControlBody, ControlRequest, ControllerConfig, ControllerEngine, CreateTopic,
-    Effect, ElectionKind, IsrChange, LeaderRebalance, RequestId,
+    ConfigChange, ConfigOp, ControlBody, ControlRequest, ControllerConfig, ControllerEngine,
+    CreateTopic, Effect, ElectionKind, IsrChange, LeaderRebalance, RequestId,
 };
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::{BrokerEndpoint, BrokerInfo, MetadataUpdate, NO_LEADER};
@@ -57,7 +57,8 @@ impl Cluster {
 
     fn register(&mut self, id: i32) {
         let port = 9_000 + u16::try_from(id).unwrap();
-        let endpoint = BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "host".to_owned(), port };
+        let endpoint =
+            BrokerEndpoint { listener: "INTERNAL".to_owned(), host: "host".to_owned(), port };
         let info = BrokerInfo { id, rack: None, endpoints: vec![endpoint] };
         let epoch = self.next_epoch;
         let intact_logs = Arc::new(IntactLogs { open_since: Some(0), ..IntactLogs::default() });
@@ -79,7 +80,8 @@ impl Cluster {
         self.join([]);
     }
 
-    /// Reports the end of a broker's log in the current leader epoch. The first leader has written all its records.
+    /// Reports the end of a broker's log in the current leader epoch. The first leader has written
+    /// all its records.
     fn report(&mut self, id: i32, end_offset: i64) {
         let leader_epoch = self.partition().leader_epoch;
         let epochs = vec![EpochEntry { epoch: 0, start_offset: 0 }];
@@ -142,7 +144,8 @@ impl Cluster {
     /// Sends AlterPartition from the leader.
     fn alter_partition(&mut self, isr: &[i32]) -> Result<PartitionRegistration, ErrorCode> {
         let partition = self.partition().clone();
-        let isr = isr.iter().map(|id| (*id, self.brokers.get(id).map_or(-1, |broker| broker.epoch)));
+        let isr =
+            isr.iter().map(|id| (*id, self.brokers.get(id).map_or(-1, |broker| broker.epoch)));
         let change = IsrChange {
             topic_id: ID,
             partition: 0,
@@ -153,7 +156,11 @@ impl Cluster {
         self.alter(partition.leader, change)
     }
 
-    fn alter(&mut self, leader: i32, change: IsrChange) -> Result<PartitionRegistration, ErrorCode> {
+    fn alter(
+        &mut self,
+        leader: i32,
+        change: IsrChange,
+    ) -> Result<PartitionRegistration, ErrorCode> {
         let epoch = self.epoch(leader);
         self.engine.handle_alter_partition(leader, epoch, &[change]).unwrap().remove(0)
     }
@@ -228,7 +235,10 @@ fn controller_13_new_broker_gets_everything() {
     for existing in [1, 2] {
         let [update] = updates(&requests, existing)[..] else { panic!("{requests:?}") };
         assert!(update.topics.is_empty());
-        assert_eq!(update.live_brokers.iter().map(|broker| broker.id).collect::<Vec<_>>(), [1, 2, 3]);
+        assert_eq!(
+            update.live_brokers.iter().map(|broker| broker.id).collect::<Vec<_>>(),
+            [1, 2, 3]
+        );
         assert!(roles(&requests, existing).is_empty());
     }
     let [update] = updates(&requests, 3)[..] else { panic!("{requests:?}") };
@@ -253,7 +263,9 @@ fn controller_14_dead_brokers_get_no_requests() {
         BTreeSet::from([1, 2]),
         "a broker in controlled shutdown still gets requests"
     );
-    assert!(requests.iter().all(|request| request.stamp.broker_epoch == cluster.epoch(request.broker)));
+    assert!(
+        requests.iter().all(|request| request.stamp.broker_epoch == cluster.epoch(request.broker))
+    );
     let requests = cluster.fail(&[2]);
     assert_eq!(addressees(&requests), BTreeSet::from([1]));
 }
@@ -290,7 +302,11 @@ fn controller_16_new_controller_sends_everything_with_its_epoch() {
         assert_eq!(updates(&requests, broker)[0].topics[0].partitions.len(), 1);
         assert_eq!(roles(&requests, broker).len(), usize::from(broker != 1));
     }
-    assert_eq!(cluster.leader_and_isr(), (2, 0, vec![2, 3]), "no broker has restarted, so no leader changes");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (2, 0, vec![2, 3]),
+        "no broker has restarted, so no leader changes"
+    );
 }
 
 #[test]
@@ -309,8 +325,8 @@ fn controller_16_first_in_sync_replica_leads_after_an_outage() {
     cluster.join([2]);
     assert_eq!(cluster.leader_and_isr(), (2, 2, vec![2]));
 
-    // If all brokers return at once, all in-sync replicas are known, and the first one leads. Its leader epoch increases because it has
-    // restarted.
+    // If all brokers return at once, all in-sync replicas are known, and the first one leads. Its
+    // leader epoch increases because it has restarted.
     let mut cluster = Cluster::with_partition([1, 2, 3], &[2, 3]);
     cluster.engine = elected(ClusterState::clone(cluster.engine.state()));
     cluster.brokers.clear();
@@ -336,7 +352,8 @@ fn controller_17_new_topic_is_ready_after_all_responses() {
         assert_eq!(partition.isr, partition.replicas);
     }
     let requests = cluster.unanswered();
-    let updated: Vec<_> = requests.iter().map(|request| (request.broker, is_update(request))).collect();
+    let updated: Vec<_> =
+        requests.iter().map(|request| (request.broker, is_update(request))).collect();
     assert_eq!(updated, [(2, false), (3, false), (1, true), (2, true), (3, true)]);
     let (last, first) = requests.split_last().unwrap();
     for request in first {
@@ -424,7 +441,11 @@ fn elections_20_unclean_election_needs_the_topic_setting() {
     cluster.fail(&[1]);
     assert_eq!(cluster.leader_and_isr().0, NO_LEADER, "off by default");
     cluster.allow_unclean_election();
-    assert_eq!(cluster.leader_and_isr(), (2, 2, vec![2]), "the setting triggers a pending election");
+    assert_eq!(
+        cluster.leader_and_isr(),
+        (2, 2, vec![2]),
+        "the setting triggers a pending election"
+    );
 
     cluster.fail(&[2]);
     assert_eq!(cluster.leader_and_isr(), (3, 3, vec![3]));
@@ -458,7 +479,8 @@ fn elections_21_preferred_election_needs_an_in_sync_replica() {
     let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2]);
     let elect = |cluster: &mut Cluster| {
         let responses = cluster.engine.handle_elect_leaders(ElectionKind::Preferred, None);
-        let codes: Vec<_> = responses.into_iter().map(|(_, response)| response.map_err(|e| e.code)).collect();
+        let codes: Vec<_> =
+            responses.into_iter().map(|(_, response)| response.map_err(|e| e.code)).collect();
         (codes, cluster.requests())
     };
     let (none, requests) = elect(&mut cluster);
@@ -466,7 +488,11 @@ fn elections_21_preferred_election_needs_an_in_sync_replica() {
     cluster.fail(&[1]);
     assert_eq!(elect(&mut cluster).0, [Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)], "dead");
     cluster.join([1]);
-    assert_eq!(elect(&mut cluster).0, [Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)], "not in sync");
+    assert_eq!(
+        elect(&mut cluster).0,
+        [Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)],
+        "not in sync"
+    );
     cluster.alter_partition(&[2, 1]).unwrap();
     let (elected, requests) = elect(&mut cluster);
     assert_eq!(elected, [Ok(())]);
@@ -484,8 +510,10 @@ fn elections_70_clean_shutdown_counts_only_in_the_known_epoch() {
         let clean_shutdown_epoch = Some(cluster.epoch(2) - epochs_ago);
         cluster.fail(&[3]);
         cluster.fail(&[2]);
-        cluster
-            .join_with(2, IntactLogs { open_since: None, clean_shutdown_epoch, unchanged: [(ID, 0)].into() });
+        cluster.join_with(
+            2,
+            IntactLogs { open_since: None, clean_shutdown_epoch, unchanged: [(ID, 0)].into() },
+        );
         assert_eq!(cluster.partition().leader, leader);
     }
 }
@@ -500,7 +528,9 @@ fn elections_71_lower_min_isr_clears_the_elr() {
         };
         engine.handle_incremental_alter_configs(TOPIC, vec![change], false).unwrap();
     };
-    for lower in [set_for_topic, |engine: &mut ControllerEngine| engine.set_default_min_insync_replicas(1)] {
+    for lower in
+        [set_for_topic, |engine: &mut ControllerEngine| engine.set_default_min_insync_replicas(1)]
+    {
         let mut cluster = Cluster::with_partition([1, 2, 3], &[1, 2, 3]);
         cluster.engine.set_default_min_insync_replicas(2);
         cluster.fail(&[3]);
@@ -534,11 +564,14 @@ fn elections_72_partition_waits_for_all_logs() {
     }
 }
 
-/// A cluster in which broker 2 leads all partitions. Broker 1 is the preferred leader of partition 0, broker 2 of all others.
+/// A cluster in which broker 2 leads all partitions. Broker 1 is the preferred leader of partition
+/// 0, broker 2 of all others.
 fn unbalanced(percentage: u32, others: usize) -> Cluster {
     let mut cluster = Cluster::of([1, 2]);
-    let rebalance =
-        LeaderRebalance { check_interval: Duration::from_secs(300), imbalance_percentage: percentage };
+    let rebalance = LeaderRebalance {
+        check_interval: Duration::from_secs(300),
+        imbalance_percentage: percentage,
+    };
     cluster.engine.config.leader_rebalance = Some(rebalance);
     let mut assignments = vec![vec![1, 2]];
     assignments.resize(1 + others, vec![2, 1]);
@@ -556,7 +589,11 @@ fn elections_21_auto_rebalance_restores_preferred_leaders() {
     let mut cluster = unbalanced(10, 3);
     assert_eq!(cluster.engine.next_timeout(), None);
     cluster.engine.handle_time(at(100));
-    assert_eq!(cluster.engine.next_timeout(), Some(at(105)), "the first check of a new controller is early");
+    assert_eq!(
+        cluster.engine.next_timeout(),
+        Some(at(105)),
+        "the first check of a new controller is early"
+    );
     cluster.engine.handle_time(at(105));
     assert!(cluster.requests().is_empty(), "the preferred replica is not in sync");
     assert_eq!(cluster.engine.next_timeout(), Some(at(405)));
@@ -590,7 +627,11 @@ fn elections_21_auto_rebalance_ignores_small_imbalances() {
         cluster.alter_partition(&[2, 1]).unwrap();
         cluster.create("balanced", vec![vec![1, 2]]);
         cluster.requests();
-        assert_eq!(!check_balance(&mut cluster).is_empty(), is_moved, "one of two, limit {percentage} %");
+        assert_eq!(
+            !check_balance(&mut cluster).is_empty(),
+            is_moved,
+            "one of two, limit {percentage} %"
+        );
     }
 
     let mut cluster = unbalanced(10, 0);
@@ -648,10 +689,13 @@ fn elections_22_broker_in_shutdown_gets_no_new_partitions() {
     cluster.engine.handle_create_topic(by_count("few", 2), false).unwrap();
     let partitions = &cluster.engine.state().topics["few"].partitions;
     assert!(partitions.iter().all(|partition| !partition.replicas.contains(&2)), "{partitions:?}");
-    // If the topic needs all brokers, the broker gets replicas, but it neither leads them nor is in sync.
+    // If the topic needs all brokers, the broker gets replicas, but it neither leads them nor is in
+    // sync.
     cluster.engine.handle_create_topic(by_count("all", 3), false).unwrap();
     let partitions = &cluster.engine.state().topics["all"].partitions;
-    assert!(partitions.iter().all(|partition| partition.leader != 2 && !partition.isr.contains(&2)));
+    assert!(
+        partitions.iter().all(|partition| partition.leader != 2 && !partition.isr.contains(&2))
+    );
 }
 
 #[test]
@@ -671,13 +715,33 @@ fn fencing_09_alter_partition_checks_all_epochs() {
     };
     let (one, two, three) = (cluster.epoch(1), cluster.epoch(2), cluster.epoch(3));
     let cases = [
-        (1, IsrChange { topic_id: Uuid([9; 16]), ..change(vec![(1, one)]) }, ErrorCode::UNKNOWN_TOPIC_ID),
-        (1, IsrChange { partition: 1, ..change(vec![(1, one)]) }, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (1, IsrChange { partition: -1, ..change(vec![(1, one)]) }, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
-        (1, IsrChange { leader_epoch: -1, ..change(vec![(1, one)]) }, ErrorCode::FENCED_LEADER_EPOCH),
+        (
+            1,
+            IsrChange { topic_id: Uuid([9; 16]), ..change(vec![(1, one)]) },
+            ErrorCode::UNKNOWN_TOPIC_ID,
+        ),
+        (
+            1,
+            IsrChange { partition: 1, ..change(vec![(1, one)]) },
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ),
+        (
+            1,
+            IsrChange { partition: -1, ..change(vec![(1, one)]) },
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        ),
+        (
+            1,
+            IsrChange { leader_epoch: -1, ..change(vec![(1, one)]) },
+            ErrorCode::FENCED_LEADER_EPOCH,
+        ),
         (1, IsrChange { leader_epoch: 1, ..change(vec![(1, one)]) }, ErrorCode::NOT_CONTROLLER),
         (1, IsrChange { partition_epoch: 1, ..change(vec![(1, one)]) }, ErrorCode::NOT_CONTROLLER),
-        (1, IsrChange { partition_epoch: -1, ..change(vec![(1, one)]) }, ErrorCode::INVALID_UPDATE_VERSION),
+        (
+            1,
+            IsrChange { partition_epoch: -1, ..change(vec![(1, one)]) },
+            ErrorCode::INVALID_UPDATE_VERSION,
+        ),
         (2, change(vec![(2, two)]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![]), ErrorCode::INVALID_REQUEST),
         (1, change(vec![(2, two)]), ErrorCode::INVALID_REQUEST),
@@ -697,9 +761,17 @@ fn fencing_09_alter_partition_checks_all_epochs() {
     let after = cluster.alter(1, shrunk.clone()).unwrap();
     assert_eq!((after.leader_epoch, after.partition_epoch, &after.isr[..]), (0, 1, &[1, 3][..]));
     let requests = cluster.requests();
-    assert_eq!(addressees(&requests), BTreeSet::from([1, 2, 3]), "all metadata caches get the change");
+    assert_eq!(
+        addressees(&requests),
+        BTreeSet::from([1, 2, 3]),
+        "all metadata caches get the change"
+    );
     assert!(requests.iter().all(is_update), "no broker gets a new role");
-    assert_eq!(cluster.alter(1, shrunk), Ok(after), "a repeated request after a lost response succeeds");
+    assert_eq!(
+        cluster.alter(1, shrunk),
+        Ok(after),
+        "a repeated request after a lost response succeeds"
+    );
     cluster.fail(&[2]);
     let expanded = IsrChange { partition_epoch: 1, ..change(vec![(1, one), (3, three), (2, -1)]) };
     assert_eq!(cluster.alter(1, expanded), Err(ErrorCode::INELIGIBLE_REPLICA), "2 is dead");
@@ -710,7 +782,10 @@ fn reassignment_adds_replicas_before_it_removes_others() {
     let mut cluster = Cluster::with_partition([1, 2, 3, 4], &[1, 2]);
     let alter = |cluster: &mut Cluster, target: Option<&[i32]>| {
         let target = target.map(<[i32]>::to_vec);
-        cluster.engine.handle_alter_reassignment(TOPIC, 0, target, false).map_err(|error| error.code)
+        cluster
+            .engine
+            .handle_alter_reassignment(TOPIC, 0, target, false)
+            .map_err(|error| error.code)
     };
     assert_eq!(alter(&mut cluster, None), Err(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS));
     for bad in [&[][..], &[3, 3], &[3, 9]] {
@@ -744,7 +819,8 @@ fn reassignment_adds_replicas_before_it_removes_others() {
         assert!(stops(&requests, gone)[0].topics[0].partitions[0].delete);
     }
 
-    let other = cluster.engine.handle_alter_reassignment(TOPIC, 0, Some(vec![1]), true).unwrap_err();
+    let other =
+        cluster.engine.handle_alter_reassignment(TOPIC, 0, Some(vec![1]), true).unwrap_err();
     assert_eq!(other.code, ErrorCode::INVALID_REPLICATION_FACTOR);
     // Cancelling removes the added replicas.
     alter(&mut cluster, Some(&[4, 1])).unwrap();
@@ -779,7 +855,8 @@ fn failed_log_does_not_affect_a_recreated_topic() {
     cluster.create(TOPIC, vec![vec![1, 2]]);
     let fail = |cluster: &mut Cluster| {
         for request in cluster.unanswered() {
-            let is_role = matches!(request.body, ControlBody::LeaderAndIsr(_)) && request.broker == 1;
+            let is_role =
+                matches!(request.body, ControlBody::LeaderAndIsr(_)) && request.broker == 1;
             let failed = is_role.then(|| (Arc::from(TOPIC), 0));
             cluster.engine.handle_response(request.id, failed.as_slice());
         }
@@ -789,7 +866,9 @@ fn failed_log_does_not_affect_a_recreated_topic() {
     assert_eq!(cluster.leader_and_isr(), (2, 1, vec![2]));
     cluster
         .engine
-        .handle_delete_topic(&crate::control_plane::controller::TopicSelector::Name(TOPIC.to_owned()))
+        .handle_delete_topic(&crate::control_plane::controller::TopicSelector::Name(
+            TOPIC.to_owned(),
+        ))
         .unwrap();
     cluster.requests();
     cluster.create(TOPIC, vec![vec![1, 2]]);
@@ -819,11 +898,14 @@ fn failed_log_directory_moves_all_leaderships() {
     };
     assert_eq!(of(&cluster, "u"), (NO_LEADER, vec![1]), "there is no other replica");
     assert_eq!(of(&cluster, "w"), (2, vec![2]));
-    // The broker is alive, so it gets the changes, too. All brokers learn that its replicas are offline.
+    // The broker is alive, so it gets the changes, too. All brokers learn that its replicas are
+    // offline.
     assert_eq!(addressees(&requests), BTreeSet::from([1, 2, 3]));
     let update = updates(&requests, 1).last().copied().unwrap();
     assert_eq!(update.live_brokers.len(), 3);
-    assert!(update.topics.iter().flat_map(|topic| &topic.partitions).all(|state| state.offline == [1]));
+    assert!(
+        update.topics.iter().flat_map(|topic| &topic.partitions).all(|state| state.offline == [1])
+    );
     assert_eq!(cluster.alter_partition(&[2, 3, 1]), Err(ErrorCode::INELIGIBLE_REPLICA));
     assert!(cluster.join([]).is_empty(), "the failure is reported only once");
     // The broker does not lead new topics, nor any partition under a new controller.
@@ -840,7 +922,9 @@ fn failed_log_directory_moves_all_leaderships() {
         };
         cluster.engine.handle_create_topic(topic, false).unwrap();
         let partitions = &cluster.engine.state().topics[name].partitions;
-        assert!(partitions.iter().all(|partition| partition.replicas.iter().all(|id| on.contains(id))));
+        assert!(
+            partitions.iter().all(|partition| partition.replicas.iter().all(|id| on.contains(id)))
+        );
         assert!(partitions.iter().all(|partition| partition.leader != NO_LEADER));
     }
     cluster.requests();
@@ -875,7 +959,11 @@ fn new_controller_completes_a_deletion() {
         configs: Vec::new(),
     };
     let refused = cluster.engine.handle_create_topic(again.clone(), false).unwrap_err();
-    assert_eq!(refused.code, ErrorCode::TOPIC_ALREADY_EXISTS, "some broker may still have the old log");
+    assert_eq!(
+        refused.code,
+        ErrorCode::TOPIC_ALREADY_EXISTS,
+        "some broker may still have the old log"
+    );
 
     // The controller dies before it sends any request.
     cluster.engine = elected(ClusterState::clone(cluster.engine.state()));
@@ -908,6 +996,10 @@ fn elections_22_shutdown_outside_the_isr_changes_nothing() {
     let mut cluster = Cluster::with_partition([1, 2], &[1, 2]);
     cluster.alter_partition(&[1]).unwrap();
     let before = cluster.partition().clone();
-    assert_eq!(cluster.engine.handle_controlled_shutdown(2, -1), Ok(Vec::new()), "-1 is any broker epoch");
+    assert_eq!(
+        cluster.engine.handle_controlled_shutdown(2, -1),
+        Ok(Vec::new()),
+        "-1 is any broker epoch"
+    );
     assert_eq!(cluster.partition(), &before);
 }

@@ -20,7 +20,11 @@ use crate::{Broker, BrokerConfig};
 
 fn registered(ids: impl IntoIterator<Item = i32>, epoch: i64) -> BTreeMap<i32, RegisteredBroker> {
     let broker = |id| {
-        RegisteredBroker::new(epoch, BrokerInfo { id, rack: None, endpoints: Vec::new() }, Arc::default())
+        RegisteredBroker::new(
+            epoch,
+            BrokerInfo { id, rack: None, endpoints: Vec::new() },
+            Arc::default(),
+        )
     };
     ids.into_iter().map(|id| (id, broker(id))).collect()
 }
@@ -44,7 +48,10 @@ fn elected(state: ClusterState, brokers: impl IntoIterator<Item = i32>) -> Contr
     elected_at(state, &registered(brokers, epoch))
 }
 
-fn elected_at(mut state: ClusterState, brokers: &BTreeMap<i32, RegisteredBroker>) -> ControllerEngine {
+fn elected_at(
+    mut state: ClusterState,
+    brokers: &BTreeMap<i32, RegisteredBroker>,
+) -> ControllerEngine {
     state.controller_epoch += 1;
     let config = ControllerConfig {
         node_id: 1,
@@ -106,7 +113,8 @@ fn new_topic_is_saved_then_led_then_announced() {
     let updated = effects.iter().filter_map(update_of).count();
     assert_eq!(updated, 3, "all live brokers get the metadata");
 
-    // The first live replica leads, all live replicas are in sync, and the epoch is 0. The leaders are distributed over the brokers.
+    // The first live replica leads, all live replicas are in sync, and the epoch is 0. The leaders
+    // are distributed over the brokers.
     let partitions = &engine.state().topics["t"].partitions;
     let leaders: Vec<i32> = partitions.iter().map(|partition| partition.leader).collect();
     assert_eq!(leaders, [1, 2, 3]);
@@ -121,7 +129,8 @@ fn invalid_topics_are_rejected_like_in_kafka() {
     let mut engine = elected(ClusterState::new("c".to_owned()), [1, 2]);
     engine.handle_create_topic(create("a.b"), false).unwrap();
     effects(&mut engine);
-    let config = |name: &str, value: Option<&str>| vec![(name.to_owned(), value.map(str::to_owned))];
+    let config =
+        |name: &str, value: Option<&str>| vec![(name.to_owned(), value.map(str::to_owned))];
     let assigned = |assignments| CreateTopic { assignments, ..create("t") };
     let cases = [
         (create("a.b"), ErrorCode::TOPIC_ALREADY_EXISTS),
@@ -130,20 +139,35 @@ fn invalid_topics_are_rejected_like_in_kafka() {
         (CreateTopic { num_partitions: 0, ..create("t") }, ErrorCode::INVALID_PARTITIONS),
         (CreateTopic { num_partitions: -2, ..create("t") }, ErrorCode::INVALID_PARTITIONS),
         (CreateTopic { num_partitions: i32::MAX, ..create("t") }, ErrorCode::POLICY_VIOLATION),
-        (CreateTopic { replication_factor: 3, ..create("t") }, ErrorCode::INVALID_REPLICATION_FACTOR),
-        (CreateTopic { replication_factor: 0, ..create("t") }, ErrorCode::INVALID_REPLICATION_FACTOR),
+        (
+            CreateTopic { replication_factor: 3, ..create("t") },
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+        ),
+        (
+            CreateTopic { replication_factor: 0, ..create("t") },
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+        ),
         (
             CreateTopic { configs: config("retention.ms", Some("week")), ..create("t") },
             ErrorCode::INVALID_CONFIG,
         ),
-        (CreateTopic { configs: config("no.such", Some("1")), ..create("t") }, ErrorCode::INVALID_CONFIG),
-        (CreateTopic { configs: config("retention.ms", None), ..create("t") }, ErrorCode::INVALID_CONFIG),
+        (
+            CreateTopic { configs: config("no.such", Some("1")), ..create("t") },
+            ErrorCode::INVALID_CONFIG,
+        ),
+        (
+            CreateTopic { configs: config("retention.ms", None), ..create("t") },
+            ErrorCode::INVALID_CONFIG,
+        ),
         (assigned(vec![(1, vec![1])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (assigned(vec![(0, vec![9])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (assigned(vec![(0, vec![1, 1])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (assigned(vec![(0, vec![])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
         (assigned(vec![(0, vec![1]), (1, vec![1, 2])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
-        (CreateTopic { num_partitions: 1, ..assigned(vec![(0, vec![1])]) }, ErrorCode::INVALID_REQUEST),
+        (
+            CreateTopic { num_partitions: 1, ..assigned(vec![(0, vec![1])]) },
+            ErrorCode::INVALID_REQUEST,
+        ),
     ];
     for (request, expected) in cases {
         let what = format!("{request:?}");
@@ -185,7 +209,8 @@ fn create_partitions_only_adds_partitions() {
     assert_eq!(engine.state().topics["t"].partitions.len(), 4);
     let effects = effects(&mut engine);
     let announced = effects.iter().find_map(update_of).map(|update| &update.topics[0].partitions);
-    let numbers: Vec<i32> = announced.unwrap().iter().map(|partition| partition.partition).collect();
+    let numbers: Vec<i32> =
+        announced.unwrap().iter().map(|partition| partition.partition).collect();
     assert_eq!(numbers, [2, 3], "only the new partitions are sent");
 }
 
@@ -198,12 +223,19 @@ fn added_partitions_have_the_same_replication_factor() {
     let grow = |engine: &mut ControllerEngine, count, assignments| {
         engine.handle_create_partitions("t", count, assignments, false).map_err(|error| error.code)
     };
-    assert_eq!(grow(&mut engine, 2, Some(vec![vec![1]])), Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT));
+    assert_eq!(
+        grow(&mut engine, 2, Some(vec![vec![1]])),
+        Err(ErrorCode::INVALID_REPLICA_ASSIGNMENT)
+    );
     let epoch = i64::from(engine.controller_epoch());
     engine.handle_brokers(&registered([1, 2], epoch));
     effects(&mut engine);
     engine.handle_unregister_broker(3).unwrap();
-    assert_eq!(grow(&mut engine, 2, None), Err(ErrorCode::INVALID_REPLICATION_FACTOR), "3 is unregistered");
+    assert_eq!(
+        grow(&mut engine, 2, None),
+        Err(ErrorCode::INVALID_REPLICATION_FACTOR),
+        "3 is unregistered"
+    );
     engine.handle_brokers(&registered([1, 2, 3, 4], epoch));
     engine.handle_alter_reassignment("t", 0, Some(vec![4, 2, 3]), false).unwrap();
     assert_eq!(grow(&mut engine, 2, None), Ok(()));
@@ -226,8 +258,14 @@ fn deleted_topic_leaves_the_metadata_before_its_logs() {
         panic!("{effects:?}")
     };
     assert!(engine.state().deleting.is_empty(), "all brokers have deleted it");
-    assert!(update.topics[0].partitions.iter().all(|partition| partition.leader == LEADER_DURING_DELETE));
-    let stopped: Vec<_> = stop.topics[0].partitions.iter().map(|p| (p.partition, p.delete)).collect();
+    assert!(
+        update.topics[0]
+            .partitions
+            .iter()
+            .all(|partition| partition.leader == LEADER_DURING_DELETE)
+    );
+    let stopped: Vec<_> =
+        stop.topics[0].partitions.iter().map(|p| (p.partition, p.delete)).collect();
     assert_eq!(stopped, [(0, true), (1, true)]);
     for (selector, code) in [
         (TopicSelector::Name("t".to_owned()), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
@@ -240,8 +278,11 @@ fn deleted_topic_leaves_the_metadata_before_its_logs() {
 #[test]
 fn saved_state_is_loaded_and_epochs_increase() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store =
-        RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
+    let mut store = RegistryStore::new(
+        milena_storage::fs::RealFileSystem::shared(),
+        dir.path(),
+        "controller.json",
+    );
     assert_eq!(store.load().unwrap(), None);
     let mut engine = elected(ClusterState::new("c".to_owned()), [1]);
     engine.handle_create_topic(create("t"), false).unwrap();
@@ -267,8 +308,11 @@ fn saved_state_is_loaded_and_epochs_increase() {
 #[test]
 fn state_of_another_version_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store =
-        RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
+    let mut store = RegistryStore::new(
+        milena_storage::fs::RealFileSystem::shared(),
+        dir.path(),
+        "controller.json",
+    );
     for content in ["{\"version\":3,\"state\":{}}", "{\"version\":1,\"state\":{}}", "garbage"] {
         std::fs::write(dir.path().join("controller.json"), content).unwrap();
         let error = store.load().unwrap_err().to_string();
@@ -279,16 +323,23 @@ fn state_of_another_version_is_rejected() {
 #[test]
 fn state_without_broker_epochs_is_loaded() {
     let dir = tempfile::tempdir().unwrap();
-    let mut store =
-        RegistryStore::new(milena_storage::fs::RealFileSystem::shared(), dir.path(), "controller.json");
+    let mut store = RegistryStore::new(
+        milena_storage::fs::RealFileSystem::shared(),
+        dir.path(),
+        "controller.json",
+    );
     let partition = r#"{"replicas":[1],"isr":[1],"leader":1,"leader_epoch":4}"#;
     let topic = format!(r#"{{"id":"{}","partitions":[{partition}]}}"#, Uuid([1; 16]));
-    let state =
-        format!(r#"{{"cluster_id":"c","controller_epoch":3,"next_producer_id":5,"topics":{{"t":{topic}}}}}"#);
+    let state = format!(
+        r#"{{"cluster_id":"c","controller_epoch":3,"next_producer_id":5,"topics":{{"t":{topic}}}}}"#
+    );
     let file = format!(r#"{{"version":1,"state":{state}}}"#);
     std::fs::write(dir.path().join("controller.json"), file).unwrap();
     let state = store.load().unwrap().unwrap();
-    assert_eq!((state.next_broker_epoch, state.next_producer_id, state.cluster.controller_epoch), (1, 5, 3));
+    assert_eq!(
+        (state.next_broker_epoch, state.next_producer_id, state.cluster.controller_epoch),
+        (1, 5, 3)
+    );
     let engine = elected(ClusterState::clone(&state.cluster), [1]);
     let partition = &engine.state().topics["t"].partitions[0];
     assert_eq!((partition.leader, partition.leader_epoch, partition.partition_epoch), (1, 5, 1));
@@ -305,12 +356,18 @@ fn one_invalid_setting_rejects_all_changes() {
         value: value.map(str::to_owned),
     };
     let set = |name: &str, value| change(name, ConfigOp::Set, Some(value));
-    let good = vec![set("retention.ms", "1000"), change("cleanup.policy", ConfigOp::Append, Some("compact"))];
+    let good = vec![
+        set("retention.ms", "1000"),
+        change("cleanup.policy", ConfigOp::Append, Some("compact")),
+    ];
     engine.handle_incremental_alter_configs("t", good.clone(), true).unwrap();
     assert!(effects(&mut engine).is_empty());
     engine.handle_incremental_alter_configs("t", good, false).unwrap();
     let configs = engine.state().topics["t"].configs.clone();
-    assert_eq!((&*configs["retention.ms"], &*configs["cleanup.policy"]), ("1000", "delete,compact"));
+    assert_eq!(
+        (&*configs["retention.ms"], &*configs["cleanup.policy"]),
+        ("1000", "delete,compact")
+    );
     let after_change = effects(&mut engine);
     assert!(matches!(&after_change[..], [Effect::Persist]), "{after_change:?}");
 
@@ -332,17 +389,25 @@ fn one_invalid_setting_rejects_all_changes() {
     ];
     engine.handle_incremental_alter_configs("t", back, false).unwrap();
     let configs = &engine.state().topics["t"].configs;
-    assert_eq!(configs.iter().collect::<Vec<_>>(), [(&"cleanup.policy".to_owned(), &"compact".to_owned())]);
+    assert_eq!(
+        configs.iter().collect::<Vec<_>>(),
+        [(&"cleanup.policy".to_owned(), &"compact".to_owned())]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_broker_becomes_the_controller_again() {
     let file_system = MemoryFileSystem::shared();
-    let broker = Broker::start(BrokerConfig { file_system, ..BrokerConfig::new("alone") }).await.unwrap();
+    let broker =
+        Broker::start(BrokerConfig { file_system, ..BrokerConfig::new("alone") }).await.unwrap();
     let controller = broker.context().controller.clone();
     // A timer may elect the broker again at once.
     controller.clone().resign_from(1).await;
-    controller.create_topics(vec![create("t")], false, Duration::from_secs(90)).await.remove(0).unwrap();
+    controller
+        .create_topics(vec![create("t")], false, Duration::from_secs(90))
+        .await
+        .remove(0)
+        .unwrap();
     assert!(controller.is_active());
     assert!(broker.context().registry.cluster_state().controller_epoch > 1, "it was elected again");
     broker.shutdown().await.unwrap();
@@ -376,7 +441,8 @@ fn batched_decisions_need_one_request_per_broker() {
         engine.handle_create_topic(replicated(&names[0]), false).unwrap_err();
     });
     assert!(names.iter().all(|name| !engine.is_complete(name)), "no broker has answered yet");
-    let both = |kinds: [&'static str; 2]| kinds.map(|kind| [((1, kind), 1), ((2, kind), 1)]).concat();
+    let both =
+        |kinds: [&'static str; 2]| kinds.map(|kind| [((1, kind), 1), ((2, kind), 1)]).concat();
     assert_eq!(sent(&mut engine), both(["LeaderAndIsr", "UpdateMetadata"]).into_iter().collect());
     assert!(names.iter().all(|name| engine.is_complete(name)));
     engine.batched(|engine| {
@@ -386,6 +452,8 @@ fn batched_decisions_need_one_request_per_broker() {
     });
     assert_eq!(sent(&mut engine), both(["StopReplica", "UpdateMetadata"]).into_iter().collect());
     assert!(engine.state().deleting.is_empty());
-    engine.batched(|engine| engine.handle_delete_topic(&TopicSelector::Name("t".to_owned())).unwrap_err());
+    engine.batched(|engine| {
+        engine.handle_delete_topic(&TopicSelector::Name("t".to_owned())).unwrap_err()
+    });
     assert_eq!(engine.poll_effect(), None, "nothing was decided");
 }

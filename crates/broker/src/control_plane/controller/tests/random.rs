@@ -1,4 +1,5 @@
-//! Registry, controllers and brokers with random failures, restarts and delays. Checks invariants after each step.
+//! Registry, controllers and brokers with random failures, restarts and delays. Checks invariants
+//! after each step.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::cluster_state::ClusterState;
 use crate::control_plane::controller::{
-    ConfigChange, ConfigOp, ControlBody, ControlFence, ControlRequest, ControllerConfig, ControllerEngine,
-    CreateTopic, Effect, ElectionKind, IsrChange, TopicSelector,
+    ConfigChange, ConfigOp, ControlBody, ControlFence, ControlRequest, ControllerConfig,
+    ControllerEngine, CreateTopic, Effect, ElectionKind, IsrChange, TopicSelector,
 };
 use crate::control_plane::registry::{RegistryConfig, RegistryEngine, RegistryState};
 use crate::metadata_cache::{
@@ -65,8 +66,8 @@ struct History {
     led: BTreeMap<(Partition, i32), i32>,
     /// The highest saved leader epoch.
     reached: BTreeMap<Partition, i32>,
-    /// The accepted ISRs, by the resulting partition epoch. Such a state was not necessarily saved: the same write may contain the end of a
-    /// reassignment.
+    /// The accepted ISRs, by the resulting partition epoch. Such a state was not necessarily saved:
+    /// the same write may contain the end of a reassignment.
     accepted: BTreeMap<(Partition, i32), Vec<i32>>,
     /// Topics that have allowed unclean elections at any time.
     unclean: BTreeSet<Uuid>,
@@ -75,7 +76,10 @@ struct History {
 impl History {
     fn record(&mut self, state: &Arc<ClusterState>) {
         if let Some(last) = &self.last {
-            assert!(state.controller_epoch >= last.controller_epoch, "the controller epoch decreased");
+            assert!(
+                state.controller_epoch >= last.controller_epoch,
+                "the controller epoch decreased"
+            );
         }
         for topic in state.topics.values() {
             if topic.configs.contains_key("unclean.leader.election.enable") {
@@ -88,7 +92,9 @@ impl History {
                 self.record_leader((topic.id, number), now.leader_epoch, now.leader);
                 self.reached.insert((topic.id, number), now.leader_epoch);
                 let before = self.last.as_ref().and_then(|last| last.topic_by_id(topic.id));
-                let Some(before) = before.and_then(|(_, topic)| topic.partition(number)) else { continue };
+                let Some(before) = before.and_then(|(_, topic)| topic.partition(number)) else {
+                    continue;
+                };
                 assert!(now.leader_epoch >= before.leader_epoch, "{before:?} {now:?}");
                 assert!(now.partition_epoch >= before.partition_epoch, "{before:?} {now:?}");
                 if now != before {
@@ -111,8 +117,8 @@ impl History {
         assert_eq!(first, leader, "two leaders of {partition:?} in epoch {epoch}");
     }
 
-    /// Checks a leader that is sent to a broker. The state may have been replaced before it was saved, but no other controller may reuse
-    /// its epoch.
+    /// Checks a leader that is sent to a broker. The state may have been replaced before it was
+    /// saved, but no other controller may reuse its epoch.
     fn record_sent_leader(&mut self, partition: Partition, epoch: i32, leader: i32) {
         let reached = self.reached.get(&partition);
         assert!(
@@ -186,7 +192,8 @@ impl World {
         }
     }
 
-    /// Resumes a broker. It registers again if necessary, and removes what was deleted in the meantime.
+    /// Resumes a broker. It registers again if necessary, and removes what was deleted in the
+    /// meantime.
     fn resume(&mut self, id: i32) {
         let Some(process) = self.processes.get_mut(&id) else { return };
         process.paused = false;
@@ -221,8 +228,12 @@ impl World {
 
     fn elect_controllers(&mut self) {
         for id in 1..=BROKERS {
-            let Some(process) = self.processes.get(&id).filter(|process| !process.paused) else { continue };
-            let Ok((controller, state)) = self.registry.elect(id, process.broker_epoch) else { continue };
+            let Some(process) = self.processes.get(&id).filter(|process| !process.paused) else {
+                continue;
+            };
+            let Ok((controller, state)) = self.registry.elect(id, process.broker_epoch) else {
+                continue;
+            };
             self.check_saved_state();
             assert_eq!(controller.epoch, state.controller_epoch);
             self.controllers.retain(|controller| controller.broker != id);
@@ -278,7 +289,11 @@ impl World {
                 }
                 Effect::Send(request) => {
                     self.check_is_saved(&request);
-                    self.controllers[at].channels.entry(request.broker).or_default().push_back(request);
+                    self.controllers[at]
+                        .channels
+                        .entry(request.broker)
+                        .or_default()
+                        .push_back(request);
                 }
             }
         }
@@ -292,13 +307,19 @@ impl World {
                 for topic in &body.topics {
                     for (number, state) in &topic.partitions {
                         assert!(state.replicas.contains(&request.broker));
-                        history.record_sent_leader((topic.id, *number), state.leader_epoch, state.leader);
+                        history.record_sent_leader(
+                            (topic.id, *number),
+                            state.leader_epoch,
+                            state.leader,
+                        );
                     }
                 }
             }
             ControlBody::UpdateMetadata(update) => {
                 for topic in &update.topics {
-                    for state in topic.partitions.iter().filter(|p| p.leader != LEADER_DURING_DELETE) {
+                    for state in
+                        topic.partitions.iter().filter(|p| p.leader != LEADER_DURING_DELETE)
+                    {
                         history.record_sent_leader(
                             (topic.id, state.partition),
                             state.leader_epoch,
@@ -314,8 +335,12 @@ impl World {
     /// Delivers a controller's next request to a broker.
     fn deliver(&mut self, id: i32) {
         let Some(at) = self.pick_controller() else { return };
-        let Some(process) = self.processes.get_mut(&id).filter(|process| !process.paused) else { return };
-        let Some(request) = self.controllers[at].channels.get_mut(&id).and_then(VecDeque::pop_front) else {
+        let Some(process) = self.processes.get_mut(&id).filter(|process| !process.paused) else {
+            return;
+        };
+        let Some(request) =
+            self.controllers[at].channels.get_mut(&id).and_then(VecDeque::pop_front)
+        else {
             return;
         };
         // If the broker rejects it, there is a newer controller, or the broker has a new epoch.
@@ -343,7 +368,8 @@ impl World {
     fn run_admin_request(&mut self, broker: i32) {
         let Some(at) = self.pick_controller() else { return };
         let kind = self.rng.random_range(0..12);
-        let topics: Vec<String> = self.controllers[at].engine.state().topics.keys().cloned().collect();
+        let topics: Vec<String> =
+            self.controllers[at].engine.state().topics.keys().cloned().collect();
         let topic = topics.get(self.rng.random_range(0..topics.len().max(1))).cloned();
         // Ignore errors: the checks prove that a rejected request changes nothing.
         match (kind, topic) {
@@ -352,15 +378,18 @@ impl World {
                 self.create(at, name);
             }
             (1, Some(topic)) if self.rng.random_bool(0.3) => {
-                let _refused = self.controllers[at].engine.handle_delete_topic(&TopicSelector::Name(topic));
+                let _refused =
+                    self.controllers[at].engine.handle_delete_topic(&TopicSelector::Name(topic));
             }
             (2, _) => {
-                let kind = [ElectionKind::Preferred, ElectionKind::Clean][self.rng.random_range(0..2)];
+                let kind =
+                    [ElectionKind::Preferred, ElectionKind::Clean][self.rng.random_range(0..2)];
                 let _responses = self.controllers[at].engine.handle_elect_leaders(kind, None);
             }
             (3, _) => {
                 let epoch = self.processes.get(&broker).map_or(-1, |process| process.broker_epoch);
-                let _refused = self.controllers[at].engine.handle_controlled_shutdown(broker, epoch);
+                let _refused =
+                    self.controllers[at].engine.handle_controlled_shutdown(broker, epoch);
             }
             (4, Some(topic)) => {
                 let count = self.rng.random_range(1..=3);
@@ -422,7 +451,8 @@ impl World {
             isr,
         };
         let (broker, epoch) = (partition.leader, leader.broker_epoch);
-        let responses = self.controllers[at].engine.handle_alter_partition(broker, epoch, &[change]);
+        let responses =
+            self.controllers[at].engine.handle_alter_partition(broker, epoch, &[change]);
         // Ignore errors: the checks prove that a rejected request changes nothing.
         for accepted in responses.into_iter().flatten().flatten() {
             let partition = (topic.id, i32::try_from(number).unwrap());
@@ -452,8 +482,10 @@ impl World {
         });
         self.controllers[0].engine.handle_brokers(&brokers);
         self.deliver_all();
-        // Delete and create a topic, so that the late requests are about a deleted topic with the same name.
-        let _unknown = self.controllers[0].engine.handle_delete_topic(&TopicSelector::Name("t0".to_owned()));
+        // Delete and create a topic, so that the late requests are about a deleted topic with the
+        // same name.
+        let _unknown =
+            self.controllers[0].engine.handle_delete_topic(&TopicSelector::Name("t0".to_owned()));
         self.deliver_all();
         self.create(0, "t0".to_owned());
         self.deliver_all();
@@ -496,7 +528,8 @@ impl World {
         for process in self.processes.values() {
             let cache = process.cache.load();
             assert!(cache.brokers().map(|broker| broker.id).eq(1..=BROKERS));
-            let known: BTreeMap<String, Uuid> = cache.topics().map(|t| (t.name.to_string(), t.id)).collect();
+            let known: BTreeMap<String, Uuid> =
+                cache.topics().map(|t| (t.name.to_string(), t.id)).collect();
             assert_eq!(known, state.topics.iter().map(|(name, t)| (name.clone(), t.id)).collect());
             for (name, topic) in &state.topics {
                 let cached = cache.topic(name).unwrap();
@@ -506,7 +539,10 @@ impl World {
                         (cached.leader, cached.leader_epoch),
                         (partition.leader, partition.leader_epoch)
                     );
-                    assert_eq!((&cached.isr, &cached.replicas), (&partition.isr, &partition.replicas));
+                    assert_eq!(
+                        (&cached.isr, &cached.replicas),
+                        (&partition.isr, &partition.replicas)
+                    );
                 }
             }
         }

@@ -38,9 +38,16 @@ fn session_times_out_without_heartbeats() {
     registry.heartbeat(1, one, at(8)).unwrap();
     registry.expire_sessions(at(9));
     assert_eq!(registry.view().brokers.into_keys().collect::<Vec<_>>(), [1]);
-    assert_eq!(registry.heartbeat(2, two, at(9)), Err(RegistryError::NoSession { broker: 2, epoch: two }));
-    // A late heartbeat does not extend a session that has timed out, even without a call of `expire_sessions`.
-    assert_eq!(registry.heartbeat(1, one, at(30)), Err(RegistryError::NoSession { broker: 1, epoch: one }));
+    assert_eq!(
+        registry.heartbeat(2, two, at(9)),
+        Err(RegistryError::NoSession { broker: 2, epoch: two })
+    );
+    // A late heartbeat does not extend a session that has timed out, even without a call of
+    // `expire_sessions`.
+    assert_eq!(
+        registry.heartbeat(1, one, at(30)),
+        Err(RegistryError::NoSession { broker: 1, epoch: one })
+    );
     assert!(registry.view().brokers.is_empty());
 }
 
@@ -51,7 +58,11 @@ fn sessions_survive_a_stop_of_the_whole_process() {
     registry.register(broker(2), Arc::default(), at(5));
     registry.extend_sessions(at(20));
     registry.heartbeat(1, one, at(28)).unwrap();
-    assert_eq!(registry.next_expiry(), Some(at(34)), "broker 2 would time out at 14 s without the extension");
+    assert_eq!(
+        registry.next_expiry(),
+        Some(at(34)),
+        "broker 2 would time out at 14 s without the extension"
+    );
     registry.expire_sessions(at(34));
     assert_eq!(registry.view().brokers.into_keys().collect::<Vec<_>>(), [1]);
 }

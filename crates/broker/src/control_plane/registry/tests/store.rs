@@ -113,7 +113,9 @@ fn registry_01_power_cut_loses_no_saved_change() {
             faults.cut_power_after(operations);
             // A new store begins with a snapshot, so some cuts hit the replacement of the log.
             let mut stores = [store(&fs), store(&fs)];
-            let saved = (0..states.len()).take_while(|&at| stores[at / 6].save(&states[at]).is_ok()).count();
+            let saved = (0..states.len())
+                .take_while(|&at| stores[at / 6].save(&states[at]).is_ok())
+                .count();
             faults.cancel_power_cut();
             faults.restart(plan).unwrap();
             let loaded = store(&fs).load().unwrap();
@@ -176,7 +178,9 @@ fn registry_04_damaged_or_missing_log_is_an_error() {
     save_all(&fs, &history());
     let log = String::from_utf8(read_log(&fs).to_vec()).unwrap();
     let second = log.split_inclusive('\n').nth(1).unwrap();
-    for damaged in [log.replace("controller_epoch\":1", "controller_epoch\":2"), log.replace(second, "")] {
+    for damaged in
+        [log.replace("controller_epoch\":1", "controller_epoch\":2"), log.replace(second, "")]
+    {
         write_file_atomically(&*fs, LOG.as_ref(), damaged.as_bytes()).unwrap();
         let error = store(&fs).load().unwrap_err().to_string();
         assert!(error.contains(LOG) && error.contains("line 2 "), "{error}");
@@ -197,7 +201,10 @@ fn registry_05_state_file_without_a_log_is_upgraded() {
     assert_eq!(state, RegistryState { version: 0, ..history().remove(1) });
     let next = after(&state, |state| set(state, Some("new")));
     store.save(&next).unwrap();
-    assert!(read_log(&fs).is_empty(), "an older Milena would accept the old file and ignore the log");
+    assert!(
+        read_log(&fs).is_empty(),
+        "an older Milena would accept the old file and ignore the log"
+    );
     assert_eq!(load(&fs), next);
 }
 
@@ -209,6 +216,10 @@ fn only_the_owner_can_read_the_files() {
     let fs = milena_storage::fs::RealFileSystem::shared();
     RegistryStore::new(fs, dir.path(), "cluster.json").save(&history()[0]).unwrap();
     for file in ["cluster.json", "cluster.json.copy", LOG] {
-        assert_eq!(dir.path().join(file).metadata().unwrap().permissions().mode() & 0o077, 0, "{file}");
+        assert_eq!(
+            dir.path().join(file).metadata().unwrap().permissions().mode() & 0o077,
+            0,
+            "{file}"
+        );
     }
 }

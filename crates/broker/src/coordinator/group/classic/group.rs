@@ -9,8 +9,8 @@ use milena_protocol::messages::GroupMetadataValue;
 use tokio::time::Instant;
 
 use super::member::{
-    GroupMemory, HeldBytes, JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MAX_PROTOCOL_TYPE_BYTES,
-    Member, MemberInGeneration, SyncGroup, SyncResult,
+    GroupMemory, HeldBytes, JoinGroup, JoinResult, JoinedGeneration, LeavingMember,
+    MAX_PROTOCOL_TYPE_BYTES, Member, MemberInGeneration, SyncGroup, SyncResult,
 };
 use crate::configs::GroupConfig;
 use crate::coordinator::group::description::{GroupDescription, MemberDescription};
@@ -40,7 +40,8 @@ pub(super) enum ClassicGroupState {
     Stable { sync_until: Instant },
 }
 
-/// The first rebalance of a group. It waits for more members to join (group.initial.rebalance.delay.ms).
+/// The first rebalance of a group. It waits for more members to join
+/// (group.initial.rebalance.delay.ms).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct InitialRebalance {
     delay: Duration,
@@ -118,9 +119,14 @@ impl ClassicGroup {
         }
     }
 
-    /// Restores a group from its last record. Its members keep their generation, and each gets a full session
-    /// timeout.
-    pub(crate) fn loaded(id: &str, record: &GroupMetadataValue, memory: &GroupMemory, now: Instant) -> Self {
+    /// Restores a group from its last record. Its members keep their generation, and each gets a
+    /// full session timeout.
+    pub(crate) fn loaded(
+        id: &str,
+        record: &GroupMetadataValue,
+        memory: &GroupMemory,
+        now: Instant,
+    ) -> Self {
         let mut group = Self::new(id, memory);
         group.generation = record.generation;
         group.protocol_type =
@@ -156,7 +162,8 @@ impl ClassicGroup {
         if !group.members.is_empty() {
             group.state = ClassicGroupState::Stable { sync_until: now };
             if group.leader.is_none() {
-                // The record is from a downgrade, and the partitions of the member that left have no owner.
+                // The record is from a downgrade, and the partitions of the member that left have
+                // no owner.
                 group.prepare_rebalance(ErrorCode::REBALANCE_IN_PROGRESS, now);
             }
         }
@@ -176,8 +183,8 @@ impl ClassicGroup {
         }
     }
 
-    /// The group as DescribeGroups shows it. Members have metadata and an assignment only while the group is
-    /// stable.
+    /// The group as DescribeGroups shows it. Members have metadata and an assignment only while the
+    /// group is stable.
     pub(crate) fn describe(&self) -> GroupDescription {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let is_stable = matches!(self.state, ClassicGroupState::Stable { .. });
@@ -197,10 +204,12 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns each member's metadata for the group's protocol. Before the group has one, for the member's first protocol.
+    /// Returns each member's metadata for the group's protocol. Before the group has one, for the
+    /// member's first protocol.
     pub(crate) fn subscriptions(&self) -> impl Iterator<Item = &Bytes> {
         self.members.values().filter_map(|member| {
-            let chosen = member.protocols.iter().find(|(name, _)| Some(name) == self.protocol.as_ref());
+            let chosen =
+                member.protocols.iter().find(|(name, _)| Some(name) == self.protocol.as_ref());
             chosen.or(member.protocols.first()).map(|(_, metadata)| metadata)
         })
     }
@@ -258,8 +267,8 @@ impl ClassicGroup {
         std::mem::take(&mut self.responses)
     }
 
-    /// Takes the change that must be written now. The caller passes the outcome to [`complete_write`](Self::complete_write) before it calls any
-    /// other method of the group.
+    /// Takes the change that must be written now. The caller passes the outcome to
+    /// [`complete_write`](Self::complete_write) before it calls any other method of the group.
     pub(crate) fn take_pending_write(&mut self) -> Option<PendingWrite> {
         self.pending_write.take()
     }
@@ -290,15 +299,18 @@ impl ClassicGroup {
         match (write, outcome) {
             (PendingWrite::Assignments, Ok(())) => self.hand_out_assignments(now),
             (PendingWrite::Assignments, Err(error)) => self.prepare_rebalance(error, now),
-            (PendingWrite::StaticMember { member_id, leader_before, skips_assignment }, outcome) => {
+            (
+                PendingWrite::StaticMember { member_id, leader_before, skips_assignment },
+                outcome,
+            ) => {
                 let Some(joining) = self.take_join(&member_id) else { return };
                 let response = outcome.map(|()| {
                     let mut joined = self.current_generation(&member_id);
                     if skips_assignment {
                         joined.skip_assignment = joined.leader == member_id;
                     } else {
-                        // A client without `skip_assignment` would compute an assignment, so it must not see
-                        // that it is the leader.
+                        // A client without `skip_assignment` would compute an assignment, so it
+                        // must not see that it is the leader.
                         (joined.leader, joined.members) = (leader_before, Vec::new());
                     }
                     JoinResult::Joined(joined)
@@ -325,7 +337,9 @@ impl ClassicGroup {
 
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         self.pending.retain(|_, pending| pending.until > now);
-        for member in self.members.values_mut().filter(|member| member.expires <= now && member.waits()) {
+        for member in
+            self.members.values_mut().filter(|member| member.expires <= now && member.waits())
+        {
             member.renew_session(now);
         }
         self.remove_members(now, |member| member.expires <= now);
@@ -350,8 +364,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Removes members that have sent nothing for `silent_after`, and assigned ids that no member has used for that
-    /// time.
+    /// Removes members that have sent nothing for `silent_after`, and assigned ids that no member
+    /// has used for that time.
     pub(crate) fn remove_silent(&mut self, silent_after: Duration, now: Instant) {
         self.pending.retain(|_, pending| now - pending.since < silent_after);
         let is_silent = |member: &Member| {
@@ -378,12 +392,16 @@ impl ClassicGroup {
         config: &GroupConfig,
         now: Instant,
     ) {
-        let checked = self.check_protocols(&join).and_then(|()| self.check_size(&join, config, now));
+        let checked =
+            self.check_protocols(&join).and_then(|()| self.check_size(&join, config, now));
         if let Err(error) = checked {
             return self.refuse_join(to, error);
         }
         if join.member_id.is_empty() {
-            let known = join.instance_id.as_ref().and_then(|instance| self.instances.get(instance).cloned());
+            let known = join
+                .instance_id
+                .as_ref()
+                .and_then(|instance| self.instances.get(instance).cloned());
             if join.instance_id.is_none() && join.require_known_member {
                 let pending = PendingMember {
                     since: now,
@@ -413,11 +431,12 @@ impl ClassicGroup {
         let unchanged = member.protocols == join.protocols;
         let leads = self.leader.as_ref() == Some(&join.member_id);
         match self.state {
-            // The member repeats its JoinGroup, perhaps because the response was lost. Only the leader of a stable group can
-            // start a rebalance without a change of its protocols.
+            // The member repeats its JoinGroup, perhaps because the response was lost. Only the
+            // leader of a stable group can start a rebalance without a change of its protocols.
             ClassicGroupState::CompletingRebalance { .. } | ClassicGroupState::Stable { .. }
                 if unchanged
-                    && (!leads || matches!(self.state, ClassicGroupState::CompletingRebalance { .. })) =>
+                    && (!leads
+                        || matches!(self.state, ClassicGroupState::CompletingRebalance { .. })) =>
             {
                 member.renew_session(now);
                 let joined = self.current_generation(&join.member_id);
@@ -427,10 +446,17 @@ impl ClassicGroup {
         }
     }
 
-    pub(crate) fn handle_sync(&mut self, to: Responder<SyncResult>, sync: &SyncGroup, now: Instant) {
-        let differs = |given: &Option<String>, own: &Option<String>| given.is_some() && given != own;
-        let checked =
-            self.check_member(&sync.member_id, sync.instance_id.as_deref(), sync.generation).and_then(|()| {
+    pub(crate) fn handle_sync(
+        &mut self,
+        to: Responder<SyncResult>,
+        sync: &SyncGroup,
+        now: Instant,
+    ) {
+        let differs =
+            |given: &Option<String>, own: &Option<String>| given.is_some() && given != own;
+        let checked = self
+            .check_member(&sync.member_id, sync.instance_id.as_deref(), sync.generation)
+            .and_then(|()| {
                 if differs(&sync.protocol_type, &self.protocol_type)
                     || differs(&sync.protocol, &self.protocol)
                 {
@@ -455,7 +481,8 @@ impl ClassicGroup {
                 member.synced = true;
                 // A retry replaces the request that it repeats.
                 if let Some(before) = member.syncing.replace(to) {
-                    self.responses.push(GroupResponse::Sync(before, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
+                    self.responses
+                        .push(GroupResponse::Sync(before, Err(ErrorCode::REBALANCE_IN_PROGRESS)));
                 }
                 if is_leader {
                     self.take_assignments(&sync.assignments);
@@ -482,7 +509,11 @@ impl ClassicGroup {
         }
     }
 
-    pub(crate) fn handle_leave(&mut self, leaving: &LeavingMember, now: Instant) -> Result<(), ErrorCode> {
+    pub(crate) fn handle_leave(
+        &mut self,
+        leaving: &LeavingMember,
+        now: Instant,
+    ) -> Result<(), ErrorCode> {
         let mut id = leaving.member_id.clone();
         if self.pending.remove(&id).is_some() {
             self.begin_generation_if_complete(now);
@@ -504,8 +535,8 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Checks that the sender may commit offsets: it is a member of this generation, or a consumer without a
-    /// group.
+    /// Checks that the sender may commit offsets: it is a member of this generation, or a consumer
+    /// without a group.
     pub(crate) fn check_commit(
         &mut self,
         committer: &MemberInGeneration,
@@ -514,7 +545,11 @@ impl ClassicGroup {
         if committer.generation < 0 && self.state == ClassicGroupState::Empty {
             return Ok(());
         }
-        self.check_member(&committer.member_id, committer.instance_id.as_deref(), committer.generation)?;
+        self.check_member(
+            &committer.member_id,
+            committer.instance_id.as_deref(),
+            committer.generation,
+        )?;
         self.renew_session(&committer.member_id, now);
         match self.state {
             ClassicGroupState::CompletingRebalance { .. } => Err(ErrorCode::REBALANCE_IN_PROGRESS),
@@ -549,10 +584,13 @@ impl ClassicGroup {
 
     fn check_protocols(&self, join: &JoinGroup) -> Result<(), ErrorCode> {
         let inconsistent = Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-        if !(1..=MAX_PROTOCOL_TYPE_BYTES).contains(&join.protocol_type.len()) || join.protocols.is_empty() {
+        if !(1..=MAX_PROTOCOL_TYPE_BYTES).contains(&join.protocol_type.len())
+            || join.protocols.is_empty()
+        {
             return inconsistent;
         }
-        // As in Kafka, a member that joins again must also share a protocol with its own last request.
+        // As in Kafka, a member that joins again must also share a protocol with its own last
+        // request.
         if self.members.is_empty() {
             return Ok(());
         }
@@ -563,16 +601,24 @@ impl ClassicGroup {
         if join.protocols.iter().any(|(name, _)| all_know(name)) { Ok(()) } else { inconsistent }
     }
 
-    /// Refuses new members when the group is full. If a loaded group has more than `group.max.size` members, the first ones
-    /// to join again stay.
-    fn check_size(&mut self, join: &JoinGroup, config: &GroupConfig, now: Instant) -> Result<(), ErrorCode> {
-        let by_instance = join.instance_id.as_ref().and_then(|instance| self.instances.get(instance));
+    /// Refuses new members when the group is full. If a loaded group has more than `group.max.size`
+    /// members, the first ones to join again stay.
+    fn check_size(
+        &mut self,
+        join: &JoinGroup,
+        config: &GroupConfig,
+        now: Instant,
+    ) -> Result<(), ErrorCode> {
+        let by_instance =
+            join.instance_id.as_ref().and_then(|instance| self.instances.get(instance));
         let id = by_instance.unwrap_or(&join.member_id).clone();
         let has_place = match self.members.get(&id) {
             None => self.members.len() < config.max_size,
             Some(member) => {
                 let joined = || self.members.values().filter(|member| member.has_joined()).count();
-                self.members.len() <= config.max_size || member.has_joined() || joined() < config.max_size
+                self.members.len() <= config.max_size
+                    || member.has_joined()
+                    || joined() < config.max_size
             }
         };
         if has_place {
@@ -583,8 +629,8 @@ impl ClassicGroup {
         Err(ErrorCode::GROUP_MAX_SIZE_REACHED)
     }
 
-    /// Gives a returning static member a new id; requests with the old id are fenced (KIP-345). There is no rebalance unless the
-    /// group's protocol changes.
+    /// Gives a returning static member a new id; requests with the old id are fenced (KIP-345).
+    /// There is no rebalance unless the group's protocol changes.
     fn replace_static_member(
         &mut self,
         to: Responder<JoinResult>,
@@ -592,7 +638,8 @@ impl ClassicGroup {
         old_id: &str,
         now: Instant,
     ) {
-        let (member_id, skips_assignment) = (join.member_id.clone(), join.supports_skipping_assignment);
+        let (member_id, skips_assignment) =
+            (join.member_id.clone(), join.supports_skipping_assignment);
         let leader_before = self.leader.clone().unwrap_or_default();
         let mut member = Member::new(join, &self.memory, now);
         if let Some(old) = self.members.get(old_id) {
@@ -630,8 +677,10 @@ impl ClassicGroup {
         }
         let member_id = join.member_id.clone();
         let before = self.members.remove(&member_id);
-        // A member stays static even if it joins again without its instance id. Otherwise `instances` would keep it after its removal.
-        let instance_id = before.as_ref().map_or(&join.instance_id, |before| &before.instance_id).clone();
+        // A member stays static even if it joins again without its instance id. Otherwise
+        // `instances` would keep it after its removal.
+        let instance_id =
+            before.as_ref().map_or(&join.instance_id, |before| &before.instance_id).clone();
         let mut member = Member::new(JoinGroup { instance_id, ..join }, &self.memory, now);
         member.joining = Some(to);
         let is_new = before.is_none();
@@ -652,7 +701,8 @@ impl ClassicGroup {
                 }
                 self.begin_generation_if_complete(now);
             }
-            // The first rebalance waits only for its delay, and not for clients that have got a member id without using it.
+            // The first rebalance waits only for its delay, and not for clients that have got a
+            // member id without using it.
             ClassicGroupState::Empty if delay.is_zero() => self.begin_generation(now),
             ClassicGroupState::Empty => {
                 let latest = now + self.rebalance_timeout().max(delay);
@@ -683,16 +733,19 @@ impl ClassicGroup {
     }
 
     fn begin_generation_if_complete(&mut self, now: Instant) {
-        let is_waiting = matches!(self.state, ClassicGroupState::PreparingRebalance { initial: None, .. });
+        let is_waiting =
+            matches!(self.state, ClassicGroupState::PreparingRebalance { initial: None, .. });
         if is_waiting && self.pending.is_empty() && self.members.values().all(Member::has_joined) {
             self.begin_generation(now);
         }
     }
 
-    /// Begins a generation with the members that have joined. Static members that have not joined stay until their session
-    /// ends.
+    /// Begins a generation with the members that have joined. Static members that have not joined
+    /// stay until their session ends.
     fn begin_generation(&mut self, now: Instant) {
-        self.remove_without_rebalance(|member| member.instance_id.is_none() && !member.has_joined());
+        self.remove_without_rebalance(|member| {
+            member.instance_id.is_none() && !member.has_joined()
+        });
         if self.members.is_empty() {
             self.generation += 1;
             (self.state, self.protocol, self.leader) = (ClassicGroupState::Empty, None, None);
@@ -711,7 +764,8 @@ impl ClassicGroup {
         }
         self.generation += 1;
         self.protocol = self.choose_protocol();
-        self.state = ClassicGroupState::CompletingRebalance { sync_until: now + self.rebalance_timeout() };
+        self.state =
+            ClassicGroupState::CompletingRebalance { sync_until: now + self.rebalance_timeout() };
         let mut waiting = Vec::new();
         for (id, member) in self.members.iter_mut() {
             member.synced = !member.has_joined();
@@ -730,12 +784,19 @@ impl ClassicGroup {
     fn choose_protocol(&self) -> Option<String> {
         let first = self.members.values().next()?;
         let all_know = |name: &str| self.members.values().all(|member| member.knows(name));
-        let candidates: BTreeSet<&str> =
-            first.protocols.iter().map(|(name, _)| name.as_str()).filter(|name| all_know(name)).collect();
+        let candidates: BTreeSet<&str> = first
+            .protocols
+            .iter()
+            .map(|(name, _)| name.as_str())
+            .filter(|name| all_know(name))
+            .collect();
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
-            let choice =
-                member.protocols.iter().map(|(name, _)| name.as_str()).find(|n| candidates.contains(n));
+            let choice = member
+                .protocols
+                .iter()
+                .map(|(name, _)| name.as_str())
+                .find(|n| candidates.contains(n));
             *votes.entry(choice?).or_default() += 1;
         }
         let most = votes.values().copied().max()?;
@@ -785,8 +846,11 @@ impl ClassicGroup {
         let describe = |(id, member): (&String, &Member)| {
             (id.clone(), member.instance_id.clone(), member.metadata(&protocol))
         };
-        let members =
-            if leader == member_id { self.members.iter().map(describe).collect() } else { Vec::new() };
+        let members = if leader == member_id {
+            self.members.iter().map(describe).collect()
+        } else {
+            Vec::new()
+        };
         JoinedGeneration {
             generation: self.generation,
             protocol_type: self.protocol_type.clone(),
@@ -815,8 +879,12 @@ impl ClassicGroup {
     }
 
     fn remove_without_rebalance(&mut self, is_gone: impl Fn(&Member) -> bool) -> bool {
-        let ids: Vec<String> =
-            self.members.iter().filter(|(_, member)| is_gone(member)).map(|(id, _)| id.clone()).collect();
+        let ids: Vec<String> = self
+            .members
+            .iter()
+            .filter(|(_, member)| is_gone(member))
+            .map(|(id, _)| id.clone())
+            .collect();
         for id in &ids {
             self.remove_member(id, ErrorCode::UNKNOWN_MEMBER_ID);
         }

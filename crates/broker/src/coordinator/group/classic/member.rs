@@ -1,4 +1,5 @@
-//! The members of classic groups (Kafka: `ClassicGroupMember`): their state, their memory, and their requests in a form for all versions.
+//! The members of classic groups (Kafka: `ClassicGroupMember`): their state, their memory, and
+//! their requests in a form for all versions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -52,7 +53,11 @@ impl Member {
             client_host: join.client_host,
             session_timeout: join.session_timeout,
             rebalance_timeout: join.rebalance_timeout,
-            protocols: join.protocols.into_iter().map(|(name, metadata)| (name, copied(&metadata))).collect(),
+            protocols: join
+                .protocols
+                .into_iter()
+                .map(|(name, metadata)| (name, copied(&metadata)))
+                .collect(),
             assignment: Bytes::new(),
             joining: None,
             syncing: None,
@@ -72,8 +77,8 @@ impl Member {
         self.assignment = copied(assignment);
     }
 
-    /// Whether the member has joined the current rebalance. A JoinGroup whose connection is closed does not
-    /// count.
+    /// Whether the member has joined the current rebalance. A JoinGroup whose connection is closed
+    /// does not count.
     pub(super) fn has_joined(&self) -> bool {
         self.joining.as_ref().is_some_and(|joining| !joining.is_closed())
     }
@@ -132,10 +137,11 @@ pub(crate) struct JoinGroup {
     pub(crate) protocol_type: String,
     /// Names and metadata, in the member's order of preference.
     pub(crate) protocols: Vec<(String, Bytes)>,
-    /// Whether a new member first gets its id and then joins again with it. A client that fails in between leaves no
-    /// member behind (KIP-394).
+    /// Whether a new member first gets its id and then joins again with it. A client that fails in
+    /// between leaves no member behind (KIP-394).
     pub(crate) require_known_member: bool,
-    /// Whether the client understands `skip_assignment`, for a static leader that joins again (KIP-814).
+    /// Whether the client understands `skip_assignment`, for a static leader that joins again
+    /// (KIP-814).
     pub(crate) supports_skipping_assignment: bool,
 }
 
@@ -161,8 +167,8 @@ pub(crate) struct JoinedGeneration {
     pub(crate) members: Vec<(String, Option<String>, Bytes)>,
 }
 
-/// A SyncGroup request: a member fetches its assignment. The leader's request has the assignments of all
-/// members.
+/// A SyncGroup request: a member fetches its assignment. The leader's request has the assignments
+/// of all members.
 #[derive(Debug, Clone)]
 pub(crate) struct SyncGroup {
     pub(crate) group_id: String,
@@ -189,7 +195,8 @@ pub(crate) struct LeavingMember {
     pub(crate) instance_id: Option<String>,
 }
 
-/// The sender of a heartbeat or a commit. The generation is −1 for a consumer that assigns partitions to itself.
+/// The sender of a heartbeat or a commit. The generation is −1 for a consumer that assigns
+/// partitions to itself.
 #[derive(Debug, Clone)]
 pub(crate) struct MemberInGeneration {
     pub(crate) group_id: String,
@@ -203,11 +210,11 @@ pub(crate) struct MemberInGeneration {
 
 /// The limit for all groups of one partition of `__consumer_offsets`.
 pub(crate) const MAX_BYTES: usize = 32 << 20;
-/// The limit for the metadata of one member. A group's record must fit into one batch, which has the same limit
-/// by default.
+/// The limit for the metadata of one member. A group's record must fit into one batch, which has
+/// the same limit by default.
 pub(crate) const MAX_MEMBER_BYTES: usize = 1 << 20;
-/// The limit for a group's protocol type, such as `consumer`. It needs its own limit, because it does not count against the memory limit
-/// and stays in the record of an empty group.
+/// The limit for a group's protocol type, such as `consumer`. It needs its own limit, because it
+/// does not count against the memory limit and stays in the record of an empty group.
 pub(super) const MAX_PROTOCOL_TYPE_BYTES: usize = 255;
 
 /// Counts the bytes that the groups of one partition hold.

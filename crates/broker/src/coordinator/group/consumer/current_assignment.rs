@@ -12,7 +12,8 @@ use milena_protocol::messages::consumer_group_heartbeat_request::TopicPartitions
 /// Partitions, each with the member epoch in which the member got it (KIP-1251).
 type AssignmentEpochs = BTreeMap<TopicIdPartition, i32>;
 
-/// How far a member is from its target. The numbers are the values that are stored in the log. Kafka: `MemberState`.
+/// How far a member is from its target. The numbers are the values that are stored in the log.
+/// Kafka: `MemberState`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReconciliationState {
     /// The member has all partitions of its epoch.
@@ -46,7 +47,8 @@ impl CurrentAssignment {
         }
     }
 
-    /// The assignment of a member of a share group, which never revokes partitions or waits for them.
+    /// The assignment of a member of a share group, which never revokes partitions or waits for
+    /// them.
     pub(crate) fn shared(
         epoch: i32,
         previous_epoch: i32,
@@ -69,12 +71,18 @@ impl CurrentAssignment {
         self.state == ReconciliationState::Stable && self.epoch == target_epoch
     }
 
-    /// Returns the assignment that is kept for the next process of a static member. That process has nothing to revoke.
+    /// Returns the assignment that is kept for the next process of a static member. That process
+    /// has nothing to revoke.
     pub(crate) fn for_successor(&self, epoch: i32) -> Self {
-        Self { epoch, assigned: self.assigned.keys().copied().zip(repeat(0)).collect(), ..Self::empty() }
+        Self {
+            epoch,
+            assigned: self.assigned.keys().copied().zip(repeat(0)).collect(),
+            ..Self::empty()
+        }
     }
 
-    /// Returns the next step towards `target`: first the member revokes partitions, then it gets the epoch and the free partitions.
+    /// Returns the next step towards `target`: first the member revokes partitions, then it gets
+    /// the epoch and the free partitions.
     pub(crate) fn next(
         &self,
         target_epoch: i32,
@@ -83,15 +91,24 @@ impl CurrentAssignment {
         is_held: impl Fn(&TopicIdPartition) -> bool,
     ) -> Self {
         let may_own = |partitions: &AssignmentEpochs| {
-            !partitions.is_empty() && owned.may_include(|partition| partitions.contains_key(partition))
+            !partitions.is_empty()
+                && owned.may_include(|partition| partitions.contains_key(partition))
         };
         if may_own(&self.revoking) {
             return self.clone();
         }
-        let (mut assigned, revoking): (AssignmentEpochs, _) =
-            self.assigned.clone().into_iter().partition(|(partition, _)| target.contains(partition));
+        let (mut assigned, revoking): (AssignmentEpochs, _) = self
+            .assigned
+            .clone()
+            .into_iter()
+            .partition(|(partition, _)| target.contains(partition));
         if may_own(&revoking) {
-            return Self { state: ReconciliationState::UnrevokedPartitions, assigned, revoking, ..*self };
+            return Self {
+                state: ReconciliationState::UnrevokedPartitions,
+                assigned,
+                revoking,
+                ..*self
+            };
         }
         let mut state = ReconciliationState::Stable;
         for partition in target.iter().filter(|partition| !self.assigned.contains_key(partition)) {
@@ -102,7 +119,8 @@ impl CurrentAssignment {
                 assigned.insert(*partition, target_epoch);
             }
         }
-        let previous_epoch = if self.epoch == target_epoch { self.previous_epoch } else { self.epoch };
+        let previous_epoch =
+            if self.epoch == target_epoch { self.previous_epoch } else { self.epoch };
         Self { epoch: target_epoch, previous_epoch, state, assigned, revoking: BTreeMap::new() }
     }
 }
@@ -141,11 +159,16 @@ impl From<ConsumerGroupCurrentMemberAssignmentValue> for CurrentAssignment {
             state: match value.state {
                 0 => ReconciliationState::Stable,
                 1 => ReconciliationState::UnrevokedPartitions,
-                // This also covers unknown states from later Kafka versions. The next heartbeat recomputes the state.
+                // This also covers unknown states from later Kafka versions. The next heartbeat
+                // recomputes the state.
                 _ => ReconciliationState::UnreleasedPartitions,
             },
             assigned: value.assigned_partitions.into_iter().flat_map(with_epochs).collect(),
-            revoking: value.partitions_pending_revocation.into_iter().flat_map(with_epochs).collect(),
+            revoking: value
+                .partitions_pending_revocation
+                .into_iter()
+                .flat_map(with_epochs)
+                .collect(),
         }
     }
 }
@@ -160,7 +183,8 @@ pub(crate) type PartitionSet = BTreeSet<TopicIdPartition>;
 pub(crate) struct OwnedPartitions<'a>(pub(crate) Option<&'a [RequestedPartitions]>);
 
 impl OwnedPartitions<'_> {
-    /// Whether the member may own a partition for which `test` is true. Without a list, it may own any.
+    /// Whether the member may own a partition for which `test` is true. Without a list, it may own
+    /// any.
     pub(crate) fn may_include(self, test: impl Fn(&TopicIdPartition) -> bool) -> bool {
         let includes = |topic: &RequestedPartitions| {
             topic.partitions.iter().any(|partition| test(&(topic.topic_id, *partition)))

@@ -4,8 +4,8 @@ use std::sync::{Arc, Weak};
 
 use foldhash::HashMap;
 use milena_protocol::messages::{
-    ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue, ConsumerGroupRegularExpressionValue,
-    ConsumerGroupTargetAssignmentMetadataValue,
+    ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue,
+    ConsumerGroupRegularExpressionValue, ConsumerGroupTargetAssignmentMetadataValue,
 };
 use rpds::RedBlackTreeMapSync as Map;
 use tokio::time::Instant;
@@ -32,11 +32,13 @@ pub(crate) fn pattern_of(member: &ConsumerMember) -> Option<&String> {
     member.subscribed_topic_regex.as_ref().filter(|pattern| !pattern.is_empty())
 }
 
-/// A record of a consumer group. The string is a member id or a pattern. Without a value it is a tombstone.
+/// A record of a consumer group. The string is a member id or a pattern. Without a value it is a
+/// tombstone.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ConsumerGroupRecord {
     Epoch(Option<ConsumerGroupMetadataValue>),
-    /// The subscribed topics, as Kafka 4.0 wrote them. The metadata hash replaces them, so this is only written as a tombstone.
+    /// The subscribed topics, as Kafka 4.0 wrote them. The metadata hash replaces them, so this is
+    /// only written as a tombstone.
     PartitionMetadata,
     Member(String, Option<Box<ConsumerMember>>),
     TargetEpoch(Option<ConsumerGroupTargetAssignmentMetadataValue>),
@@ -56,9 +58,11 @@ impl ConsumerGroupRecord {
     }
 }
 
-/// A group of the consumer protocol: the last record of each key. Only [`replay`](Self::replay) changes it.
+/// A group of the consumer protocol: the last record of each key. Only [`replay`](Self::replay)
+/// changes it.
 ///
-/// The maps are persistent, so a clone takes constant time. An operation applies its records to a clone while it decides.
+/// The maps are persistent, so a clone takes constant time. An operation applies its records to a
+/// clone while it decides.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ConsumerGroup {
     metadata: Option<ConsumerGroupMetadataValue>,
@@ -102,7 +106,11 @@ impl ConsumerGroup {
             "Empty"
         } else if self.is_assigning() {
             "Assigning"
-        } else if self.members.keys().all(|id| self.current(id).is_reconciled_to(self.target_epoch())) {
+        } else if self
+            .members
+            .keys()
+            .all(|id| self.current(id).is_reconciled_to(self.target_epoch()))
+        {
             "Stable"
         } else {
             "Reconciling"
@@ -113,7 +121,8 @@ impl ConsumerGroup {
         self.assignments.get(member_id).unwrap_or(&NO_ASSIGNMENT)
     }
 
-    /// Returns the ids that have an assignment but are not members. That happens only if a damaged log has lost the member's record.
+    /// Returns the ids that have an assignment but are not members. That happens only if a damaged
+    /// log has lost the member's record.
     pub(crate) fn orphans(&self) -> impl Iterator<Item = &String> {
         self.assignments.keys().filter(|id| !self.members.contains_key(*id))
     }
@@ -152,10 +161,17 @@ impl ConsumerGroup {
         self.index.topics.keys()
     }
 
-    /// Returns the topics to which one member subscribes. A topic can appear twice: by name and by pattern.
-    pub(crate) fn topics_of<'a>(&'a self, member: &'a ConsumerMember) -> impl Iterator<Item = &'a String> {
+    /// Returns the topics to which one member subscribes. A topic can appear twice: by name and by
+    /// pattern.
+    pub(crate) fn topics_of<'a>(
+        &'a self,
+        member: &'a ConsumerMember,
+    ) -> impl Iterator<Item = &'a String> {
         let resolved = pattern_of(member).and_then(|pattern| self.patterns.get(pattern));
-        member.subscribed_topic_names.iter().chain(resolved.into_iter().flat_map(|resolved| &resolved.topics))
+        member
+            .subscribed_topic_names
+            .iter()
+            .chain(resolved.into_iter().flat_map(|resolved| &resolved.topics))
     }
 
     /// Returns the patterns to which members subscribe, with the number of these members.
@@ -169,16 +185,21 @@ impl ConsumerGroup {
 
     /// Returns how many members ask for an assignor.
     pub(crate) fn votes_for(&self, assignor: &str) -> usize {
-        self.members.values().filter(|member| member.server_assignor.as_deref() == Some(assignor)).count()
+        self.members
+            .values()
+            .filter(|member| member.server_assignor.as_deref() == Some(assignor))
+            .count()
     }
 
     /// Estimates the memory of the group. It is 0 if and only if the group has no records.
     pub(crate) fn bytes(&self) -> usize {
-        let epochs = usize::from(self.metadata.is_some()) + usize::from(self.target_metadata.is_some());
+        let epochs =
+            usize::from(self.metadata.is_some()) + usize::from(self.target_metadata.is_some());
         self.index.bytes + epochs * RECORD_BYTES
     }
 
-    /// Returns the records that delete the group, in the order that Kafka requires when it loads them.
+    /// Returns the records that delete the group, in the order that Kafka requires when it loads
+    /// them.
     pub(crate) fn tombstones(&self) -> impl Iterator<Item = ConsumerGroupRecord> {
         let members = self.members.keys().flat_map(|id| ConsumerGroupRecord::member_tombstones(id));
         let patterns =
@@ -190,7 +211,8 @@ impl ConsumerGroup {
         ])
     }
 
-    /// Applies a record. The order of records with different keys does not matter, because compaction changes it.
+    /// Applies a record. The order of records with different keys does not matter, because
+    /// compaction changes it.
     pub(crate) fn replay(&mut self, record: ConsumerGroupRecord) {
         let index = &mut self.index;
         match record {
@@ -198,7 +220,12 @@ impl ConsumerGroup {
             ConsumerGroupRecord::PartitionMetadata => {}
             ConsumerGroupRecord::TargetEpoch(value) => self.target_metadata = value,
             ConsumerGroupRecord::Member(id, value) => {
-                index.replace(&mut self.members, id, value.map(|value| *value), GroupIndex::count_member);
+                index.replace(
+                    &mut self.members,
+                    id,
+                    value.map(|value| *value),
+                    GroupIndex::count_member,
+                );
             }
             ConsumerGroupRecord::Target(id, value) => {
                 index.replace(&mut self.targets, id, value, |index, _, target, by| {
@@ -227,7 +254,8 @@ impl ConsumerGroup {
 struct GroupIndex {
     /// Member ids by instance id.
     instances: Map<String, String>,
-    /// The number of members that hold a partition. It is above 1 only while a compacted log is loaded.
+    /// The number of members that hold a partition. It is above 1 only while a compacted log is
+    /// loaded.
     held: Map<TopicIdPartition, usize>,
     /// The number of members and resolved patterns that name a topic.
     topics: Map<String, usize>,
@@ -238,7 +266,8 @@ struct GroupIndex {
 }
 
 impl GroupIndex {
-    /// Replaces or removes an entry of `map`. Calls `count` with −1 for the old value, then with 1 for the new one.
+    /// Replaces or removes an entry of `map`. Calls `count` with −1 for the old value, then with 1
+    /// for the new one.
     fn replace<V>(
         &mut self,
         map: &mut Map<String, V>,
@@ -277,7 +306,10 @@ impl GroupIndex {
             }
         }
         let texts = [&member.instance_id, &member.rack_id, &member.subscribed_topic_regex];
-        self.count_bytes(texts.into_iter().flatten().chain([&member.client_id]).map(String::len).sum(), by);
+        self.count_bytes(
+            texts.into_iter().flatten().chain([&member.client_id]).map(String::len).sum(),
+            by,
+        );
     }
 
     fn count_topics(&mut self, topics: &[String], by: isize) {
@@ -313,7 +345,8 @@ pub(crate) struct ConsumerGroupSessions {
     pub(crate) resolved_acls: u64,
     /// Whether a blocking thread is resolving the patterns.
     pub(crate) is_resolving: bool,
-    /// Whether this coordinator has made sure that the partitions of a share group have their state.
+    /// Whether this coordinator has made sure that the partitions of a share group have their
+    /// state.
     pub(crate) has_share_state: bool,
 }
 

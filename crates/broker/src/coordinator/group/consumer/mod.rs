@@ -1,5 +1,6 @@
-//! Groups of the consumer protocol (KIP-848): the coordinator computes a target assignment, and each member moves towards its part
-//! with its own heartbeats. Nothing here knows the shard or the clock; the operations are in `consumer_membership`.
+//! Groups of the consumer protocol (KIP-848): the coordinator computes a target assignment, and
+//! each member moves towards its part with its own heartbeats. Nothing here knows the shard or the
+//! clock; the operations are in `consumer_membership`.
 
 mod assignors;
 mod current_assignment;

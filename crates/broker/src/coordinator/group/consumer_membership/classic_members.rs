@@ -1,8 +1,9 @@
-//! Classic members in a consumer group, and how they get there. The coordinator acts as their leader, and their generation is their
-//! member epoch.
+//! Classic members in a consumer group, and how they get there. The coordinator acts as their
+//! leader, and their generation is their member epoch.
 //!
-//! A JoinGroup reports the owned partitions like a ConsumerGroupHeartbeat, and the SyncGroup after it fetches the assignment. A
-//! Heartbeat returns REBALANCE_IN_PROGRESS whenever the member can make a step towards its target.
+//! A JoinGroup reports the owned partitions like a ConsumerGroupHeartbeat, and the SyncGroup after
+//! it fetches the assignment. A Heartbeat returns REBALANCE_IN_PROGRESS whenever the member can
+//! make a step towards its target.
 
 use std::collections::BTreeMap;
 use std::iter::repeat;
@@ -21,12 +22,12 @@ use super::requests::{GroupRefusal, find_member};
 use super::topics::{AssignedTopicNames, is_hash_unchecked};
 use crate::cluster_state::ClusterState;
 use crate::coordinator::group::classic::{
-    ClassicGroup, JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
-    SyncResult,
+    ClassicGroup, JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration,
+    SyncGroup, SyncResult,
 };
 use crate::coordinator::group::consumer::{
-    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, INITIAL_EPOCH, OwnedPartitions,
-    PartitionSet, ReconciliationState, of_topic,
+    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, INITIAL_EPOCH,
+    OwnedPartitions, PartitionSet, ReconciliationState, of_topic,
 };
 use crate::coordinator::group::consumer_protocol::{CONSUMER_PROTOCOL_TYPE, decode_embedded};
 use crate::coordinator::group::context::{GroupContext, GroupTimer};
@@ -59,7 +60,12 @@ pub(crate) fn join(
     draft.set_member(context, &id, member)?;
     draft.update_target(context);
     draft.reconcile(context, &id, OwnedPartitions(Some(&owned)));
-    renew_session(context, draft.id, (&id, find_member(&draft.group, &id, None)?), RebalanceTimeout::Restart);
+    renew_session(
+        context,
+        draft.id,
+        (&id, find_member(&draft.group, &id, None)?),
+        RebalanceTimeout::Restart,
+    );
     let generation = draft.group.current(&id).epoch;
     draft.write(context);
     Ok(JoinResult::Joined(JoinedGeneration {
@@ -74,12 +80,12 @@ pub(crate) fn join(
 /// Whether the member shares a protocol with all classic members. They need one after a downgrade.
 fn has_common_protocol(group: &ConsumerGroup, join: &JoinGroup) -> bool {
     let is_common = |name: &str| {
-        group
-            .members
-            .values()
-            .all(|member| member.classic_member_metadata.is_none() || find_protocol(member, name).is_some())
+        group.members.values().all(|member| {
+            member.classic_member_metadata.is_none() || find_protocol(member, name).is_some()
+        })
     };
-    join.protocol_type == CONSUMER_PROTOCOL_TYPE && join.protocols.iter().any(|(name, _)| is_common(name))
+    join.protocol_type == CONSUMER_PROTOCOL_TYPE
+        && join.protocols.iter().any(|(name, _)| is_common(name))
 }
 
 pub(crate) fn sync(
@@ -95,7 +101,8 @@ pub(crate) fn sync(
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     let current = group.current(id);
-    // A member that must revoke partitions keeps its old epoch, and learns from this response which ones.
+    // A member that must revoke partitions keeps its old epoch, and learns from this response which
+    // ones.
     if current.epoch < group.target_epoch() && current.revoking.is_empty() {
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
@@ -178,11 +185,13 @@ pub(super) fn create_or_upgrade<'a>(
     context: &GroupContext<'_>,
     group_id: &'a str,
 ) -> Result<GroupDraft<'a>, GroupRefusal> {
-    let Some(classic) = context.transient.classic.get(group_id).filter(|group| !group.is_empty()) else {
+    let Some(classic) = context.transient.classic.get(group_id).filter(|group| !group.is_empty())
+    else {
         return Ok(GroupDraft::create(group_id, INITIAL_EPOCH));
     };
     upgrade(context, group_id, classic).map_err(|reason| {
-        let message = format!("Cannot upgrade classic group {group_id:.200} to a consumer group: {reason}.");
+        let message =
+            format!("Cannot upgrade classic group {group_id:.200} to a consumer group: {reason}.");
         GroupRefusal::new(ErrorCode::GROUP_ID_NOT_FOUND, message)
     })
 }
@@ -202,15 +211,19 @@ fn upgrade<'a>(
     }
     // Members only get assignments that are in the log, and they may keep them during a rebalance.
     let written = context.state.classic(group_id).into_iter().flat_map(|record| &record.members);
-    let assignments: BTreeMap<_, _> = written.map(|member| (&member.member_id, &member.assignment)).collect();
+    let assignments: BTreeMap<_, _> =
+        written.map(|member| (&member.member_id, &member.assignment)).collect();
     let epoch = classic.generation();
     let mut draft = GroupDraft::create(group_id, epoch.max(INITIAL_EPOCH));
     let mut owners = Vec::new();
     for join in classic.last_joins() {
-        let (member, owned) = convert_member(context.cluster, &join).ok_or("a subscription is malformed")?;
+        let (member, owned) =
+            convert_member(context.cluster, &join).ok_or("a subscription is malformed")?;
         let id = join.member_id;
         let target = match assignments.get(&id) {
-            Some(assignment) if !assignment.is_empty() => decode_assignment(context.cluster, assignment)?,
+            Some(assignment) if !assignment.is_empty() => {
+                decode_assignment(context.cluster, assignment)?
+            }
             _ => PartitionSet::new(),
         };
         if target.iter().any(|partition| draft.group.is_held(partition)) {
@@ -221,18 +234,27 @@ fn upgrade<'a>(
         draft.apply(ConsumerGroupRecord::Target(id.clone(), Some(target)));
         draft.set_current(
             &id,
-            CurrentAssignment { epoch, previous_epoch: epoch, assigned, ..CurrentAssignment::empty() },
+            CurrentAssignment {
+                epoch,
+                previous_epoch: epoch,
+                assigned,
+                ..CurrentAssignment::empty()
+            },
         );
         owners.push((id, owned));
     }
-    // Between the two rounds of a cooperative rebalance, members still own partitions that are in no assignment.
+    // Between the two rounds of a cooperative rebalance, members still own partitions that are in
+    // no assignment.
     for (id, owned) in owners {
         let owned = owned.into_iter().flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
         let revoking: BTreeMap<_, _> =
             owned.filter(|partition| !draft.group.is_held(partition)).zip(repeat(epoch)).collect();
         if !revoking.is_empty() {
             let state = ReconciliationState::UnrevokedPartitions;
-            draft.set_current(&id, CurrentAssignment { state, revoking, ..draft.group.current(&id).clone() });
+            draft.set_current(
+                &id,
+                CurrentAssignment { state, revoking, ..draft.group.current(&id).clone() },
+            );
         }
     }
     draft.needs_epoch = true;
@@ -243,20 +265,24 @@ fn decode_assignment(cluster: &ClusterState, bytes: &Bytes) -> Result<PartitionS
     let assignment: ConsumerProtocolAssignment =
         decode_embedded(bytes).ok_or("an assignment is malformed")?;
     if assignment.user_data.is_some_and(|data| !data.is_empty()) {
-        return Err("a custom assignor with user data is in use; switch to a standard assignor first");
+        return Err(
+            "a custom assignor with user data is in use; switch to a standard assignor first",
+        );
     }
     let topics = assignment.assigned_partitions.into_iter();
-    let existing =
-        topics.filter_map(|topic| Some(of_topic(cluster.topics.get(&topic.topic)?.id, topic.partitions)));
+    let existing = topics
+        .filter_map(|topic| Some(of_topic(cluster.topics.get(&topic.topic)?.id, topic.partitions)));
     Ok(existing.flatten().collect())
 }
 
-/// Returns the member that a JoinGroup describes, and the partitions that it owns; None if its subscription is malformed.
+/// Returns the member that a JoinGroup describes, and the partitions that it owns; None if its
+/// subscription is malformed.
 pub(super) fn convert_member(
     cluster: &ClusterState,
     join: &JoinGroup,
 ) -> Option<(ConsumerMember, Vec<TopicPartitions>)> {
-    let mut subscription: ConsumerProtocolSubscription = decode_embedded(&join.protocols.first()?.1)?;
+    let mut subscription: ConsumerProtocolSubscription =
+        decode_embedded(&join.protocols.first()?.1)?;
     subscription.topics.sort_unstable();
     let millis = |timeout: Duration| i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
     // Copy the bytes, because a slice would keep the whole request in memory.
@@ -279,7 +305,10 @@ pub(super) fn convert_member(
         }),
     };
     let owned = subscription.owned_partitions.into_iter().filter_map(|owned| {
-        Some(TopicPartitions { topic_id: cluster.topics.get(&owned.topic)?.id, partitions: owned.partitions })
+        Some(TopicPartitions {
+            topic_id: cluster.topics.get(&owned.topic)?.id,
+            partitions: owned.partitions,
+        })
     });
     Some((member, owned.collect()))
 }

@@ -16,7 +16,11 @@ use crate::coordinator::runtime::Responder;
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-pub(crate) fn describe(context: &mut GroupContext<'_>, to: Responder<DescribedGroup>, group_id: String) {
+pub(crate) fn describe(
+    context: &mut GroupContext<'_>,
+    to: Responder<DescribedGroup>,
+    group_id: String,
+) {
     let described = match find_group(context, &group_id) {
         Ok(group) => DescribedGroup {
             group_id,
@@ -54,7 +58,10 @@ fn describe_members(group: &ConsumerGroup, names: &AssignedTopicNames<'_>) -> Ve
     members.collect()
 }
 
-fn with_names(topics: impl Iterator<Item = (Uuid, Vec<i32>)>, names: &AssignedTopicNames<'_>) -> Assignment {
+fn with_names(
+    topics: impl Iterator<Item = (Uuid, Vec<i32>)>,
+    names: &AssignedTopicNames<'_>,
+) -> Assignment {
     let topics = topics.filter_map(|(topic_id, partitions)| {
         Some(TopicPartitions { topic_id, topic_name: names.get(topic_id)?, partitions })
     });

@@ -8,26 +8,31 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_member_metadata_value::ClassicProtocol;
 use milena_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use milena_protocol::messages::{ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue};
+use milena_protocol::messages::{
+    ConsumerGroupMetadataValue, ConsumerGroupTargetAssignmentMetadataValue,
+};
 
 use super::requests::{GroupRefusal, JOIN_EPOCH};
 use super::topics::{AssignedTopicNames, is_hash_unchecked, metadata_hash, topic_sizes};
 use crate::configs::{ConsumerGroupAssignor, ConsumerGroupTimes};
 use crate::coordinator::group::classic_membership;
 use crate::coordinator::group::consumer::{
-    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, MemberDeadlines, OwnedPartitions,
-    SeenCluster, Subscriber, assign, pattern_of,
+    ConsumerGroup, ConsumerGroupRecord, ConsumerMember, CurrentAssignment, MemberDeadlines,
+    OwnedPartitions, SeenCluster, Subscriber, assign, pattern_of,
 };
 use crate::coordinator::group::consumer_protocol::CONSUMER_PROTOCOL_TYPE;
 use crate::coordinator::group::context::{GroupContext, GroupTimer};
 use crate::coordinator::group::records::GroupRecord;
-use crate::coordinator::group::share::{ShareGroupRecord, ShareTopic, ShareTopics, simple_assignor};
+use crate::coordinator::group::share::{
+    ShareGroupRecord, ShareTopic, ShareTopics, simple_assignor,
+};
 use crate::coordinator::group::state::MAX_STATE_BYTES;
 use crate::tasks::MAX_TIMEOUT;
 
 /// The records of an operation, and the group as it will be when they are written.
 ///
-/// Each step of an operation sees the result of the steps before it. A draft that is dropped has changed nothing.
+/// Each step of an operation sees the result of the steps before it. A draft that is dropped has
+/// changed nothing.
 pub(super) struct GroupDraft<'a> {
     pub(super) id: &'a str,
     pub(super) group: Cow<'a, ConsumerGroup>,
@@ -40,7 +45,13 @@ pub(super) struct GroupDraft<'a> {
 
 impl<'a> GroupDraft<'a> {
     pub(super) fn of(id: &'a str, group: &'a ConsumerGroup) -> Self {
-        Self { id, group: Cow::Borrowed(group), records: Vec::new(), needs_epoch: false, share_topics: None }
+        Self {
+            id,
+            group: Cow::Borrowed(group),
+            records: Vec::new(),
+            needs_epoch: false,
+            share_topics: None,
+        }
     }
 
     pub(super) fn of_any_type<'c: 'a>(
@@ -48,14 +59,25 @@ impl<'a> GroupDraft<'a> {
         id: &'a str,
         group: &'a ConsumerGroup,
     ) -> Self {
-        Self { share_topics: context.state.share(id).map(|group| &group.topics), ..Self::of(id, group) }
+        Self {
+            share_topics: context.state.share(id).map(|group| &group.topics),
+            ..Self::of(id, group)
+        }
     }
 
     /// Creates a group without members. It replaces a classic group with this id.
     pub(super) fn create(id: &'a str, epoch: i32) -> Self {
-        let mut draft =
-            Self { id, group: Cow::default(), records: Vec::new(), needs_epoch: false, share_topics: None };
-        draft.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash: 0 })));
+        let mut draft = Self {
+            id,
+            group: Cow::default(),
+            records: Vec::new(),
+            needs_epoch: false,
+            share_topics: None,
+        };
+        draft.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue {
+            epoch,
+            metadata_hash: 0,
+        })));
         draft.set_target_epoch(0);
         draft
     }
@@ -92,14 +114,18 @@ impl<'a> GroupDraft<'a> {
                     || (is_resolved && pattern_of(before) != pattern_of(&member))
             }
             None if self.group.members.size() >= max_size => {
-                return full(format!("The group is full: group.{group_type}.max.size is {max_size}."));
+                return full(format!(
+                    "The group is full: group.{group_type}.max.size is {max_size}."
+                ));
             }
             None => is_resolved || !member.subscribed_topic_names.is_empty(),
         };
         let bytes_before = self.group.bytes();
         self.apply(ConsumerGroupRecord::Member(id.to_owned(), Some(Box::new(member))));
         if self.group.bytes() > bytes_before && context.state.bytes > MAX_STATE_BYTES {
-            return full("The coordinator's memory for groups is full. Delete unused groups.".to_owned());
+            return full(
+                "The coordinator's memory for groups is full. Delete unused groups.".to_owned(),
+            );
         }
         Ok(())
     }
@@ -111,7 +137,9 @@ impl<'a> GroupDraft<'a> {
     }
 
     pub(super) fn remove_member(&mut self, id: &str) {
-        ConsumerGroupRecord::member_tombstones(id).into_iter().for_each(|record| self.apply(record));
+        ConsumerGroupRecord::member_tombstones(id)
+            .into_iter()
+            .for_each(|record| self.apply(record));
         self.needs_epoch = true;
     }
 
@@ -122,13 +150,16 @@ impl<'a> GroupDraft<'a> {
         let member = self.group.members.get(old_id).cloned().map(Box::new);
         let target = self.group.target(old_id).clone();
         let current = self.group.current(old_id).for_successor(JOIN_EPOCH);
-        ConsumerGroupRecord::member_tombstones(old_id).into_iter().for_each(|record| self.apply(record));
+        ConsumerGroupRecord::member_tombstones(old_id)
+            .into_iter()
+            .for_each(|record| self.apply(record));
         self.apply(ConsumerGroupRecord::Member(new_id.to_owned(), member));
         self.apply(ConsumerGroupRecord::Target(new_id.to_owned(), Some(target)));
         self.set_current(new_id, current);
     }
 
-    /// Raises the group epoch if members, subscriptions or topics have changed. Computes the target assignment when it is due.
+    /// Raises the group epoch if members, subscriptions or topics have changed. Computes the target
+    /// assignment when it is due.
     pub(super) fn update_target(&mut self, context: &mut GroupContext<'_>) {
         if self.needs_epoch || is_hash_unchecked(context, self.id) {
             self.update_epoch(context);
@@ -141,8 +172,11 @@ impl<'a> GroupDraft<'a> {
         let age = u64::try_from(context.now_ms.saturating_sub(self.group.assigned_at_ms()));
         let wait = interval.saturating_sub(age.map_or(interval, Duration::from_millis));
         // The first target of a share group is empty, because no partition is initialized yet.
-        let is_first =
-            self.group.targets.values().all(|target| self.share_topics.is_some() && target.is_empty());
+        let is_first = self
+            .group
+            .targets
+            .values()
+            .all(|target| self.share_topics.is_some() && target.is_empty());
         if wait.is_zero() || is_first {
             self.compute_target(context);
         } else {
@@ -157,9 +191,13 @@ impl<'a> GroupDraft<'a> {
         let metadata_hash = metadata_hash(context, &self.group);
         if std::mem::take(&mut self.needs_epoch) || metadata_hash != self.group.metadata_hash() {
             let epoch = self.group.epoch().saturating_add(1);
-            self.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue { epoch, metadata_hash })));
+            self.apply(ConsumerGroupRecord::Epoch(Some(ConsumerGroupMetadataValue {
+                epoch,
+                metadata_hash,
+            })));
         } else if let Some(sessions) = context.transient.consumer.get_mut(self.id) {
-            // Mark the hash as checked only if it is unchanged, because the write of a new hash may still be rejected.
+            // Mark the hash as checked only if it is unchanged, because the write of a new hash may
+            // still be rejected.
             sessions.hashed = SeenCluster::new(context.cluster);
         }
     }
@@ -202,11 +240,13 @@ impl<'a> GroupDraft<'a> {
 
     fn set_target_epoch(&mut self, assignment_timestamp: i64) {
         let assignment_epoch = self.group.epoch();
-        let value = ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp };
+        let value =
+            ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp };
         self.apply(ConsumerGroupRecord::TargetEpoch(Some(value)));
     }
 
-    /// Moves a member one step towards its target. Returns whether its assigned partitions have changed.
+    /// Moves a member one step towards its target. Returns whether its assigned partitions have
+    /// changed.
     pub(super) fn reconcile(
         &mut self,
         context: &GroupContext<'_>,
@@ -219,13 +259,15 @@ impl<'a> GroupDraft<'a> {
         }
         let mut target = Cow::Borrowed(group.target(id));
         if let Some(member) = group.members.get(id).filter(|_| group.is_assigning()) {
-            // The target may be older than the member's subscription, so drop the topics that it no longer subscribes to.
+            // The target may be older than the member's subscription, so drop the topics that it no
+            // longer subscribes to.
             let topics = topic_sizes(context.cluster, group, member);
             target.to_mut().retain(|(topic_id, _)| topics.contains_key(topic_id));
         }
         let epoch = group.target_epoch();
         let next = if self.share_topics.is_some() {
-            let previous_epoch = if current.epoch == epoch { current.previous_epoch } else { current.epoch };
+            let previous_epoch =
+                if current.epoch == epoch { current.previous_epoch } else { current.epoch };
             CurrentAssignment::shared(epoch, previous_epoch, target.iter().copied())
         } else {
             current.next(epoch, &target, owned, |partition| group.is_held(partition))
@@ -235,7 +277,8 @@ impl<'a> GroupDraft<'a> {
         has_changed
     }
 
-    /// Updates the target assignment and writes the records. A group that has only classic members left becomes a classic group.
+    /// Updates the target assignment and writes the records. A group that has only classic members
+    /// left becomes a classic group.
     pub(super) fn write(mut self, context: &mut GroupContext<'_>) {
         if self.needs_epoch {
             self.update_target(context);
@@ -250,22 +293,32 @@ impl<'a> GroupDraft<'a> {
             let group_id = self.id.to_owned();
             context.after_write(move |context, outcome| {
                 if outcome.is_ok() {
-                    classic_membership::dissolve(context, &group_id, ErrorCode::REBALANCE_IN_PROGRESS);
+                    classic_membership::dissolve(
+                        context,
+                        &group_id,
+                        ErrorCode::REBALANCE_IN_PROGRESS,
+                    );
                     start_sessions(context, &group_id);
                 }
             });
         }
         for record in self.records {
             context.write(match self.share_topics {
-                Some(_) => GroupRecord::Share(self.id.to_owned(), ShareGroupRecord::Membership(record)),
+                Some(_) => {
+                    GroupRecord::Share(self.id.to_owned(), ShareGroupRecord::Membership(record))
+                }
                 None => GroupRecord::Consumer(self.id.to_owned(), record),
             });
         }
     }
 }
 
-/// Returns the assignor that most members ask for. In a tie, the first one in group.consumer.assignors wins.
-pub(super) fn choose_assignor(context: &GroupContext<'_>, group: &ConsumerGroup) -> ConsumerGroupAssignor {
+/// Returns the assignor that most members ask for. In a tie, the first one in
+/// group.consumer.assignors wins.
+pub(super) fn choose_assignor(
+    context: &GroupContext<'_>,
+    group: &ConsumerGroup,
+) -> ConsumerGroupAssignor {
     let assignors = context.config.broker.consumer.assignors.iter().copied();
     let chosen = assignors.min_by_key(|assignor| Reverse(group.votes_for(assignor.name())));
     chosen.unwrap_or(ConsumerGroupAssignor::Uniform)
@@ -301,7 +354,8 @@ pub(super) fn renew_session(
         Some(classic) => after(classic.session_timeout_ms),
         None => now + times_of(context, group_id).session_timeout.min(MAX_TIMEOUT),
     };
-    let deadlines = &mut context.transient.consumer.entry(group_id.to_owned()).or_default().deadlines;
+    let deadlines =
+        &mut context.transient.consumer.entry(group_id.to_owned()).or_default().deadlines;
     let running = deadlines.get(member_id).and_then(|before| before.rebalance);
     let rebalance = match rebalance {
         RebalanceTimeout::Stop => None,
@@ -311,9 +365,14 @@ pub(super) fn renew_session(
     };
     let next = MemberDeadlines { session, rebalance };
     // A later deadline does not move the timer: when that fires, it finds the new deadline.
-    if deadlines.insert(member_id.to_owned(), next).is_none_or(|before| next.first() < before.first()) {
-        context
-            .set_timer(GroupTimer::ConsumerMember(group_id.to_owned(), member_id.to_owned()), next.first());
+    if deadlines
+        .insert(member_id.to_owned(), next)
+        .is_none_or(|before| next.first() < before.first())
+    {
+        context.set_timer(
+            GroupTimer::ConsumerMember(group_id.to_owned(), member_id.to_owned()),
+            next.first(),
+        );
     }
 }
 
@@ -322,21 +381,28 @@ pub(super) fn start_sessions(context: &mut GroupContext<'_>, group_id: &str) {
     let Some(group) = context.state.membership(group_id) else { return };
     for (id, member) in &group.members {
         let is_revoking = !group.current(id).revoking.is_empty();
-        let rebalance = if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
+        let rebalance =
+            if is_revoking { RebalanceTimeout::Restart } else { RebalanceTimeout::Stop };
         renew_session(context, group_id, (id, member), rebalance);
     }
-    // As in Kafka, assignments without a member record expire like members. Otherwise they would hold their partitions forever.
+    // As in Kafka, assignments without a member record expire like members. Otherwise they would
+    // hold their partitions forever.
     let unknown = ConsumerMember { classic_member_metadata: None, ..Default::default() };
     for id in group.orphans() {
         renew_session(context, group_id, (id, &unknown), RebalanceTimeout::Stop);
     }
 }
 
-/// Converts the group if `changed`, its state after this operation, has only classic members. Returns whether it did.
-pub(super) fn try_downgrade(context: &mut GroupContext<'_>, group_id: &str, changed: &ConsumerGroup) -> bool {
+/// Converts the group if `changed`, its state after this operation, has only classic members.
+/// Returns whether it did.
+pub(super) fn try_downgrade(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    changed: &ConsumerGroup,
+) -> bool {
     let config = &context.config.broker;
-    let is_allowed =
-        config.consumer.migration_policy.allows_downgrade() && changed.members.size() <= config.max_size;
+    let is_allowed = config.consumer.migration_policy.allows_downgrade()
+        && changed.members.size() <= config.max_size;
     if !is_allowed || !changed.has_only_classic_members() {
         return false;
     }
@@ -353,7 +419,11 @@ pub(super) fn try_downgrade(context: &mut GroupContext<'_>, group_id: &str, chan
 }
 
 /// Converts a group without members, because a classic member joins it in this operation.
-pub(crate) fn replace_empty_group(context: &mut GroupContext<'_>, group_id: &str, stored: &ConsumerGroup) {
+pub(crate) fn replace_empty_group(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    stored: &ConsumerGroup,
+) {
     replace_group(context, group_id, stored, empty_record(context));
     let group_id = group_id.to_owned();
     context.after_write(move |context, outcome| {
@@ -364,8 +434,16 @@ pub(crate) fn replace_empty_group(context: &mut GroupContext<'_>, group_id: &str
 }
 
 /// Returns the protocol with this name, if the member is a classic one and supports it.
-pub(super) fn find_protocol<'a>(member: &'a ConsumerMember, name: &str) -> Option<&'a ClassicProtocol> {
-    member.classic_member_metadata.as_ref()?.supported_protocols.iter().find(|protocol| protocol.name == name)
+pub(super) fn find_protocol<'a>(
+    member: &'a ConsumerMember,
+    name: &str,
+) -> Option<&'a ClassicProtocol> {
+    member
+        .classic_member_metadata
+        .as_ref()?
+        .supported_protocols
+        .iter()
+        .find(|protocol| protocol.name == name)
 }
 
 fn replace_group(
@@ -374,7 +452,9 @@ fn replace_group(
     stored: &ConsumerGroup,
     record: GroupMetadataValue,
 ) {
-    stored.tombstones().for_each(|record| context.write(GroupRecord::Consumer(group_id.to_owned(), record)));
+    stored
+        .tombstones()
+        .for_each(|record| context.write(GroupRecord::Consumer(group_id.to_owned(), record)));
     context.write(GroupRecord::classic(group_id, Some(record)));
 }
 
@@ -389,13 +469,15 @@ fn empty_record(context: &GroupContext<'_>) -> GroupMetadataValue {
     }
 }
 
-/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, even on the next coordinator.
+/// Returns the group as a classic one. It has no leader, so it begins with a rebalance, even on the
+/// next coordinator.
 fn classic_record(
     context: &GroupContext<'_>,
     group: &ConsumerGroup,
     generation: i32,
 ) -> Option<GroupMetadataValue> {
-    let candidates = &group.members.values().next()?.classic_member_metadata.as_ref()?.supported_protocols;
+    let candidates =
+        &group.members.values().next()?.classic_member_metadata.as_ref()?.supported_protocols;
     let is_common =
         |name: &&String| group.members.values().all(|member| find_protocol(member, name).is_some());
     let protocol = candidates.iter().map(|protocol| &protocol.name).find(is_common)?;

@@ -1,6 +1,8 @@
-//! ConsumerGroupHeartbeat: a member joins, changes its subscription, acknowledges an assignment, leaves, or times out.
+//! ConsumerGroupHeartbeat: a member joins, changes its subscription, acknowledges an assignment,
+//! leaves, or times out.
 //!
-//! The topics that match the patterns of a group are found on a blocking thread (Kafka: `refreshRegularExpressions`).
+//! The topics that match the patterns of a group are found on a blocking thread (Kafka:
+//! `refreshRegularExpressions`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +10,15 @@ use std::time::Duration;
 use milena_protocol::ErrorCode;
 use milena_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use milena_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ConsumerGroupRegularExpressionValue,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+    ConsumerGroupRegularExpressionValue,
 };
 
 use super::classic_members::create_or_upgrade;
 use super::draft::{GroupDraft, RebalanceTimeout, renew_session, start_sessions};
 use super::requests::{
-    ConsumerHeartbeat, GroupRefusal, JOIN_EPOCH, STATIC_LEAVE_EPOCH, TopicFilter, check_epoch, find_group,
-    find_member,
+    ConsumerHeartbeat, GroupRefusal, JOIN_EPOCH, STATIC_LEAVE_EPOCH, TopicFilter, check_epoch,
+    find_group, find_member,
 };
 use crate::cluster_state::ClusterState;
 use crate::configs::compile_pattern;
@@ -30,11 +33,12 @@ pub(crate) fn heartbeat(
     to: Responder<ConsumerGroupHeartbeatResponse>,
     heartbeat: &ConsumerHeartbeat,
 ) {
-    let response = handle(context, heartbeat).unwrap_or_else(|refusal| ConsumerGroupHeartbeatResponse {
-        error_code: refusal.code,
-        error_message: Some(refusal.message),
-        ..Default::default()
-    });
+    let response =
+        handle(context, heartbeat).unwrap_or_else(|refusal| ConsumerGroupHeartbeatResponse {
+            error_code: refusal.code,
+            error_message: Some(refusal.message),
+            ..Default::default()
+        });
     context.respond(to, Ok(response));
 }
 
@@ -45,7 +49,10 @@ fn handle(
     heartbeat.validate(&context.config.broker.consumer)?;
     let request = &heartbeat.request;
     let mut draft = match find_group(context, &request.group_id) {
-        Err(_) if request.member_epoch == JOIN_EPOCH && context.state.share(&request.group_id).is_none() => {
+        Err(_)
+            if request.member_epoch == JOIN_EPOCH
+                && context.state.share(&request.group_id).is_none() =>
+        {
             create_or_upgrade(context, &request.group_id)?
         }
         group => GroupDraft::of(&request.group_id, group?),
@@ -99,7 +106,8 @@ fn update_member(
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
     let member = if request.member_epoch == JOIN_EPOCH {
         take_over_instance(draft, request)?;
-        // A member that joins again states its whole subscription. As in Kafka, it keeps any other field that it leaves out.
+        // A member that joins again states its whole subscription. As in Kafka, it keeps any other
+        // field that it leaves out.
         let before = draft.group.members.get(id);
         let kept = ConsumerMember {
             instance_id: before.and_then(|before| before.instance_id.clone()),
@@ -121,8 +129,9 @@ fn update_member(
         pattern_of(&member).filter(|own| !draft.group.subscribed_patterns().contains_key(*own))
     {
         compile_pattern(pattern).map_err(|reason| {
-            let message =
-                format!("SubscribedTopicRegex `{pattern:.200}` is not a valid RE2 pattern: {reason:.200}.");
+            let message = format!(
+                "SubscribedTopicRegex `{pattern:.200}` is not a valid RE2 pattern: {reason:.200}."
+            );
             GroupRefusal::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
         })?;
     }
@@ -140,8 +149,9 @@ fn take_over_instance(
     if draft.group.current(&owner).epoch == STATIC_LEAVE_EPOCH || draft.group.is_classic(&owner) {
         draft.replace_member(&owner, &request.member_id);
     } else if owner != request.member_id {
-        let message =
-            format!("Member {owner:.200} still uses the instance id {instance:.200}. It must leave first.");
+        let message = format!(
+            "Member {owner:.200} still uses the instance id {instance:.200}. It must leave first."
+        );
         return Err(GroupRefusal::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
     }
     Ok(())
@@ -176,8 +186,8 @@ fn merge_fields(before: &ConsumerMember, heartbeat: &ConsumerHeartbeat) -> Consu
     }
 }
 
-/// Moves the member towards its target, and renews its session. Returns its epoch, and also its assignment unless the member certainly
-/// knows it.
+/// Moves the member towards its target, and renews its session. Returns its epoch, and also its
+/// assignment unless the member certainly knows it.
 fn reconcile(
     context: &mut GroupContext<'_>,
     draft: &mut GroupDraft<'_>,
@@ -185,7 +195,8 @@ fn reconcile(
 ) -> Result<(i32, Option<Assignment>), GroupRefusal> {
     let (request, id) = (&heartbeat.request, &heartbeat.request.member_id);
     let has_missed_response = request.member_epoch != draft.group.current(id).epoch;
-    let has_changed = draft.reconcile(context, id, OwnedPartitions(request.topic_partitions.as_deref()));
+    let has_changed =
+        draft.reconcile(context, id, OwnedPartitions(request.topic_partitions.as_deref()));
     let current = draft.group.current(id);
     let rebalance = match (current.revoking.is_empty(), has_changed) {
         (true, _) => RebalanceTimeout::Stop,
@@ -204,8 +215,9 @@ fn reconcile(
 /// The shortest time before changes of the cluster cause another resolution.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has changed. As in Kafka, the permissions of
-/// the member whose heartbeat starts it count for the whole group.
+/// Starts to resolve the group's patterns if one is new, the last result is too old, or an ACL has
+/// changed. As in Kafka, the permissions of the member whose heartbeat starts it count for the
+/// whole group.
 pub(super) fn refresh_patterns(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,
@@ -231,8 +243,9 @@ pub(super) fn refresh_patterns(
     sessions.resolved = Some((context.now, SeenCluster::new(context.cluster)));
     let (group_id, patterns) = (draft.id.to_owned(), patterns.clone());
     let (cluster, may_describe) = (Arc::clone(context.cluster), Arc::clone(may_describe));
-    let resolve =
-        move |pattern: &String| (pattern.clone(), matching_topics(pattern, &cluster, &may_describe));
+    let resolve = move |pattern: &String| {
+        (pattern.clone(), matching_topics(pattern, &cluster, &may_describe))
+    };
     context.run_aside(
         OperationKey::Exclusive(group_id.clone()),
         move || patterns.keys().map(resolve).collect(),
@@ -240,7 +253,11 @@ pub(super) fn refresh_patterns(
     );
 }
 
-fn matching_topics(pattern: &str, cluster: &ClusterState, may_describe: &TopicFilter) -> Vec<String> {
+fn matching_topics(
+    pattern: &str,
+    cluster: &ClusterState,
+    may_describe: &TopicFilter,
+) -> Vec<String> {
     match compile_pattern(pattern) {
         Ok(pattern) => cluster
             .topics
@@ -259,15 +276,24 @@ fn matching_topics(pattern: &str, cluster: &ClusterState, may_describe: &TopicFi
     }
 }
 
-fn write_resolved(context: &mut GroupContext<'_>, group_id: String, resolved: Vec<(String, Vec<String>)>) {
+fn write_resolved(
+    context: &mut GroupContext<'_>,
+    group_id: String,
+    resolved: Vec<(String, Vec<String>)>,
+) {
     if let Some(group) = context.state.consumer(&group_id) {
         let mut draft = GroupDraft::of(&group_id, group);
         for (pattern, topics) in resolved {
-            let has_changed = group.patterns.get(&pattern).is_none_or(|before| before.topics != topics);
+            let has_changed =
+                group.patterns.get(&pattern).is_none_or(|before| before.topics != topics);
             if has_changed && group.subscribed_patterns().contains_key(&pattern) {
-                // Kafka's version is an offset in its metadata log. With 0, a Kafka that loads this resolves the pattern again.
-                let value =
-                    ConsumerGroupRegularExpressionValue { topics, version: 0, timestamp: context.now_ms };
+                // Kafka's version is an offset in its metadata log. With 0, a Kafka that loads this
+                // resolves the pattern again.
+                let value = ConsumerGroupRegularExpressionValue {
+                    topics,
+                    version: 0,
+                    timestamp: context.now_ms,
+                };
                 draft.apply(ConsumerGroupRecord::Pattern(pattern, Some(value)));
                 draft.needs_epoch = true;
             }
@@ -321,7 +347,8 @@ pub(crate) fn expire_member(context: &mut GroupContext<'_>, group_id: String, me
     context.set_timer(GroupTimer::ConsumerMember(group_id, member_id), next);
 }
 
-/// Computes the target assignment if it is due. If the write is refused, the next heartbeat tries again.
+/// Computes the target assignment if it is due. If the write is refused, the next heartbeat tries
+/// again.
 pub(crate) fn update_target(context: &mut GroupContext<'_>, group_id: &str) {
     if let Some(group) = context.state.membership(group_id) {
         let mut draft = GroupDraft::of_any_type(context, group_id, group);

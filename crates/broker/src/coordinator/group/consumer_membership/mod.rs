@@ -1,7 +1,9 @@
-//! The operations on consumer groups (KIP-848) and share groups (KIP-932; Kafka: `GroupMetadataManager`).
+//! The operations on consumer groups (KIP-848) and share groups (KIP-932; Kafka:
+//! `GroupMetadataManager`).
 //!
-//! A change of members, subscriptions or topics raises the *group epoch*. The assignor computes a target assignment for it, and that
-//! becomes the *target epoch*. A member gets this number as its *member epoch* when it has revoked what is not in its target.
+//! A change of members, subscriptions or topics raises the *group epoch*. The assignor computes a
+//! target assignment for it, and that becomes the *target epoch*. A member gets this number as its
+//! *member epoch* when it has revoked what is not in its target.
 //!
 //! Start with `heartbeat`. Each operation changes a `GroupDraft`, which collects its records.
 

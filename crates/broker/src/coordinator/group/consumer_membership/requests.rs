@@ -1,4 +1,5 @@
-//! The requests of members, and the checks that their sender is a member of the group, with the right epoch.
+//! The requests of members, and the checks that their sender is a member of the group, with the
+//! right epoch.
 
 use std::sync::Arc;
 
@@ -47,7 +48,10 @@ impl ConsumerHeartbeat {
                 epoch == STATIC_LEAVE_EPOCH && request.instance_id.is_none(),
                 "MemberEpoch -2 needs an InstanceId.",
             ),
-            (joins && request.rebalance_timeout_ms < 0, "A request to join needs RebalanceTimeoutMs."),
+            (
+                joins && request.rebalance_timeout_ms < 0,
+                "A request to join needs RebalanceTimeoutMs.",
+            ),
             (joins && !owns_nothing, "A request to join needs an empty list of TopicPartitions."),
             (
                 joins && !self.has_subscription(),
@@ -61,15 +65,17 @@ impl ConsumerHeartbeat {
         match &request.server_assignor {
             Some(name) if known().all(|known| known != name) => {
                 let known = known().collect::<Vec<_>>().join(", ");
-                let message =
-                    format!("ServerAssignor {name:.200} is not supported. Supported assignors: {known}.");
+                let message = format!(
+                    "ServerAssignor {name:.200} is not supported. Supported assignors: {known}."
+                );
                 Err(GroupRefusal::new(ErrorCode::UNSUPPORTED_ASSIGNOR, message))
             }
             _ => Ok(()),
         }
     }
 
-    /// Whether the request has all fields. Members send them when they join, and after an error or a timeout.
+    /// Whether the request has all fields. Members send them when they join, and after an error or
+    /// a timeout.
     pub(super) fn is_full(&self) -> bool {
         self.request.rebalance_timeout_ms >= 0
             && self.has_subscription()
@@ -77,11 +83,13 @@ impl ConsumerHeartbeat {
     }
 
     fn has_subscription(&self) -> bool {
-        self.request.subscribed_topic_names.is_some() || self.request.subscribed_topic_regex.is_some()
+        self.request.subscribed_topic_names.is_some()
+            || self.request.subscribed_topic_regex.is_some()
     }
 }
 
-/// Why a request to a consumer group fails. Messages shorten the client's strings, so that they fit into a response.
+/// Why a request to a consumer group fails. Messages shorten the client's strings, so that they fit
+/// into a response.
 #[derive(Debug)]
 pub(super) struct GroupRefusal {
     pub(super) code: ErrorCode,
@@ -116,7 +124,11 @@ pub(super) fn is_id_in_use(context: &GroupContext<'_>, group_id: &str) -> bool {
         || !context.state.pending.partitions(group_id).is_empty()
 }
 
-pub(super) fn group_not_found(context: &GroupContext<'_>, group_id: &str, group_type: &str) -> GroupRefusal {
+pub(super) fn group_not_found(
+    context: &GroupContext<'_>,
+    group_id: &str,
+    group_type: &str,
+) -> GroupRefusal {
     let message = if is_id_in_use(context, group_id) {
         format!("Group {group_id:.200} is not a {group_type} group.")
     } else {
@@ -131,19 +143,23 @@ pub(super) fn find_member<'a>(
     member_id: &str,
     instance_id: Option<&str>,
 ) -> Result<&'a ConsumerMember, GroupRefusal> {
-    let unknown = |what| GroupRefusal::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("The group has no {what}."));
+    let unknown =
+        |what| GroupRefusal::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("The group has no {what}."));
     if let Some(instance) = instance_id {
-        let owner =
-            group.static_member(instance).ok_or_else(|| unknown(format!("instance {instance:.200}")))?;
+        let owner = group
+            .static_member(instance)
+            .ok_or_else(|| unknown(format!("instance {instance:.200}")))?;
         if owner != member_id {
-            let message = format!("Member {owner:.200} has taken over the instance id {instance:.200}.");
+            let message =
+                format!("Member {owner:.200} has taken over the instance id {instance:.200}.");
             return Err(GroupRefusal::new(ErrorCode::FENCED_INSTANCE_ID, message));
         }
     }
     group.members.get(member_id).ok_or_else(|| unknown(format!("member {member_id:.200}")))
 }
 
-/// Checks the epoch of a heartbeat. The previous epoch is accepted, because the response with the current one may be lost.
+/// Checks the epoch of a heartbeat. The previous epoch is accepted, because the response with the
+/// current one may be lost.
 pub(super) fn check_epoch(
     current: &CurrentAssignment,
     epoch: i32,
@@ -156,7 +172,8 @@ pub(super) fn check_epoch(
         return Ok(());
     }
     let message = format!(
-        "The member has epoch {epoch}, but the coordinator expects {}. The member must give up its partitions and join again.",
+        "The member has epoch {epoch}, but the coordinator expects {}. The member must give up \
+         its partitions and join again.",
         current.epoch
     );
     Err(GroupRefusal::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
@@ -176,9 +193,11 @@ pub(crate) fn check_commit(
     if !committer.supports_member_epochs && !group.is_classic(id) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    // A commit can race with the heartbeat that raises the epoch. It is safe if no other member had the partition since (KIP-1251).
+    // A commit can race with the heartbeat that raises the epoch. It is safe if no other member had
+    // the partition since (KIP-1251).
     let current = group.current(id);
-    let is_still_held = |partition| current.held_since(&partition).is_some_and(|since| since <= epoch);
+    let is_still_held =
+        |partition| current.held_since(&partition).is_some_and(|since| since <= epoch);
     if epoch == current.epoch || (epoch < current.epoch && partitions.all(is_still_held)) {
         return Ok(());
     }
@@ -186,11 +205,23 @@ pub(crate) fn check_commit(
 }
 
 /// Checks the member id and epoch of an OffsetFetch.
-pub(crate) fn check_fetch(group: &ConsumerGroup, member_id: &str, epoch: i32) -> Result<(), ErrorCode> {
+pub(crate) fn check_fetch(
+    group: &ConsumerGroup,
+    member_id: &str,
+    epoch: i32,
+) -> Result<(), ErrorCode> {
     find_member(group, member_id, None)?;
-    if epoch == group.current(member_id).epoch { Ok(()) } else { Err(wrong_epoch(group, member_id)) }
+    if epoch == group.current(member_id).epoch {
+        Ok(())
+    } else {
+        Err(wrong_epoch(group, member_id))
+    }
 }
 
 fn wrong_epoch(group: &ConsumerGroup, member_id: &str) -> ErrorCode {
-    if group.is_classic(member_id) { ErrorCode::ILLEGAL_GENERATION } else { ErrorCode::STALE_MEMBER_EPOCH }
+    if group.is_classic(member_id) {
+        ErrorCode::ILLEGAL_GENERATION
+    } else {
+        ErrorCode::STALE_MEMBER_EPOCH
+    }
 }

@@ -11,7 +11,9 @@ use milena_protocol::messages::{
 
 use super::draft::{GroupDraft, RebalanceTimeout, renew_session};
 use super::requests::{GroupRefusal, JOIN_EPOCH, check_epoch, find_member, group_not_found};
-use super::share_state::{ShareStateChange, begin_initialization, find_or_create, has_uninitialized_topic};
+use super::share_state::{
+    ShareStateChange, begin_initialization, find_or_create, has_uninitialized_topic,
+};
 use super::topics::AssignedTopicNames;
 use crate::coordinator::group::consumer::{OwnedPartitions, by_topic};
 use crate::coordinator::group::context::GroupContext;
@@ -19,9 +21,11 @@ use crate::coordinator::group::share::group::to_member;
 use crate::coordinator::group::share::simple_assignor;
 
 const LEAVE_EPOCH: i32 = -1;
-/// The heartbeat interval while an assignment is being prepared. In Kafka, a new member waits for a full interval.
+/// The heartbeat interval while an assignment is being prepared. In Kafka, a new member waits for a
+/// full interval.
 const ASSIGNING_INTERVAL: Duration = Duration::from_millis(200);
-/// The owned partitions of a share group's member: always none, because such members do not own partitions.
+/// The owned partitions of a share group's member: always none, because such members do not own
+/// partitions.
 const NOT_OWNED: OwnedPartitions<'_> = OwnedPartitions(Some(&[]));
 
 /// A ShareGroupHeartbeat request, and its sender.
@@ -34,7 +38,10 @@ pub(crate) struct ShareHeartbeat {
 /// The response, and a change that the caller must apply.
 type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareStateChange>);
 
-pub(crate) fn heartbeat(context: &mut GroupContext<'_>, heartbeat: &ShareHeartbeat) -> ShareHeartbeatResult {
+pub(crate) fn heartbeat(
+    context: &mut GroupContext<'_>,
+    heartbeat: &ShareHeartbeat,
+) -> ShareHeartbeatResult {
     handle(context, heartbeat).unwrap_or_else(|refusal| {
         let (error_code, error_message) = (refusal.code, Some(refusal.message));
         (ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }, None)
@@ -46,7 +53,9 @@ fn validate(request: &ShareGroupHeartbeatRequest) -> Result<(), GroupRefusal> {
     let message = match request.member_epoch {
         _ if request.member_id.trim().is_empty() => "MemberId is empty.",
         _ if request.group_id.trim().is_empty() => "GroupId is empty.",
-        _ if request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) => "RackId is empty.",
+        _ if request.rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) => {
+            "RackId is empty."
+        }
         epoch if epoch < LEAVE_EPOCH => "MemberEpoch is below -1.",
         JOIN_EPOCH if !has_topics => "A request to join needs SubscribedTopicNames.",
         _ => return Ok(()),
@@ -70,7 +79,11 @@ fn handle(
         draft.remove_member(id);
         draft.write(context);
         return Ok((
-            ShareGroupHeartbeatResponse { member_id, member_epoch: LEAVE_EPOCH, ..Default::default() },
+            ShareGroupHeartbeatResponse {
+                member_id,
+                member_epoch: LEAVE_EPOCH,
+                ..Default::default()
+            },
             None,
         ));
     }
@@ -78,8 +91,9 @@ fn handle(
     draft.update_target(context);
     let has_changed = draft.reconcile(context, id, NOT_OWNED);
     let current = draft.group.current(id);
-    let may_not_know =
-        has_changed || request.member_epoch != current.epoch || request.subscribed_topic_names.is_some();
+    let may_not_know = has_changed
+        || request.member_epoch != current.epoch
+        || request.subscribed_topic_names.is_some();
     let assignment = may_not_know.then(|| Assignment {
         topic_partitions: by_topic(current.held())
             .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
@@ -99,9 +113,12 @@ fn handle(
     let change = begin_initialization(context, &draft);
     draft.write(context);
     let (group_id, id) = (request.group_id.clone(), id.clone());
-    // The session timeout depends on the type of the group, which a new group has only after the write.
+    // The session timeout depends on the type of the group, which a new group has only after the
+    // write.
     context.after_write(move |context, _| {
-        if let Some(member) = context.state.membership(&group_id).and_then(|group| group.members.get(&id)) {
+        if let Some(member) =
+            context.state.membership(&group_id).and_then(|group| group.members.get(&id))
+        {
             renew_session(context, &group_id, (&id, member), RebalanceTimeout::Stop);
         }
     });
@@ -120,8 +137,10 @@ fn update_member(
         check_epoch(draft.group.current(id), request.member_epoch, NOT_OWNED)?;
     }
     let before = draft.group.members.get(id);
-    let names =
-        request.subscribed_topic_names.as_ref().or(before.map(|member| &member.subscribed_topic_names));
+    let names = request
+        .subscribed_topic_names
+        .as_ref()
+        .or(before.map(|member| &member.subscribed_topic_names));
     let member = ShareGroupMemberMetadataValue {
         rack_id: request.rack_id.clone().or_else(|| before?.rack_id.clone()),
         client_id: heartbeat.client_id.clone(),
@@ -139,13 +158,21 @@ pub(crate) fn describe(context: &GroupContext<'_>, group_id: &str) -> DescribedG
     };
     let Some(share) = context.state.share(group_id) else {
         let refusal = group_not_found(context, group_id, "share");
-        return DescribedGroup { error_code: refusal.code, error_message: Some(refusal.message), ..dead };
+        return DescribedGroup {
+            error_code: refusal.code,
+            error_message: Some(refusal.message),
+            ..dead
+        };
     };
     let group = &share.membership;
     let names = AssignedTopicNames::new(context.cluster, group);
     let members = group.members.iter().map(|(id, member)| {
         let topics = by_topic(group.current(id).held()).filter_map(|(topic_id, partitions)| {
-            Some(described::TopicPartitions { topic_id, topic_name: names.get(topic_id)?, partitions })
+            Some(described::TopicPartitions {
+                topic_id,
+                topic_name: names.get(topic_id)?,
+                partitions,
+            })
         });
         described::Member {
             member_id: id.clone(),

@@ -1,7 +1,8 @@
 //! Tracks for which partitions a share group has state in the share coordinators.
 //!
-//! A change has three steps. A `begin_` operation writes the intent and returns a [`ShareStateChange`]. The caller sends it to the share
-//! coordinators. Then [`complete`] writes the result. A group has one change at a time.
+//! A change has three steps. A `begin_` operation writes the intent and returns a
+//! [`ShareStateChange`]. The caller sends it to the share coordinators. Then [`complete`] writes
+//! the result. A group has one change at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +32,8 @@ pub(crate) struct ShareStateChange {
     pub(crate) deleted: PartitionSet,
     /// These partitions get a state, unless they have one.
     pub(crate) initialized: PartitionSet,
-    /// Those of `initialized` that are new in a topic which the group knows. They start at offset 0 (KAFKA-20742).
+    /// Those of `initialized` that are new in a topic which the group knows. They start at offset 0
+    /// (KAFKA-20742).
     pub(crate) added: PartitionSet,
     pub(crate) start_offsets: BTreeMap<TopicIdPartition, i64>,
 }
@@ -61,9 +63,11 @@ fn partitions_of(topic: &TopicState) -> impl Iterator<Item = TopicIdPartition> {
     of_topic(topic.id, (0..).take(topic.partitions.len()))
 }
 
-/// Returns the group's topics that still exist. Share coordinators remove the state of deleted topics themselves.
+/// Returns the group's topics that still exist. Share coordinators remove the state of deleted
+/// topics themselves.
 fn existing_topics(context: &GroupContext<'_>, group_id: &str) -> ShareTopics {
-    let mut topics = context.state.share(group_id).map(|group| group.topics.clone()).unwrap_or_default();
+    let mut topics =
+        context.state.share(group_id).map(|group| group.topics.clone()).unwrap_or_default();
     topics.retain(|id, topic| {
         context.cluster.topics.get(&topic.name).is_some_and(|existing| existing.id == *id)
     });
@@ -75,19 +79,21 @@ pub(crate) fn initialized_partitions(
     context: &GroupContext<'_>,
     group_id: &str,
 ) -> BTreeMap<String, BTreeSet<i32>> {
-    let topics =
-        existing_topics(context, group_id).into_values().filter(|topic| !topic.initialized.is_empty());
+    let topics = existing_topics(context, group_id)
+        .into_values()
+        .filter(|topic| !topic.initialized.is_empty());
     topics.map(|topic| (topic.name, topic.initialized)).collect()
 }
 
 pub(super) fn has_uninitialized_topic(context: &GroupContext<'_>, draft: &GroupDraft<'_>) -> bool {
     let initialized = |id: &Uuid| Some(draft.share_topics?.get(id)?.initialized.len());
-    let mut subscribed = draft.group.subscribed_topics().filter_map(|name| context.cluster.topics.get(name));
+    let mut subscribed =
+        draft.group.subscribed_topics().filter_map(|name| context.cluster.topics.get(name));
     subscribed.any(|topic| initialized(&topic.id) < Some(topic.partitions.len()))
 }
 
-/// Begins to initialize the subscribed topics. Every new coordinator does this at least once, which recreates any state that was lost in a
-/// disk failure.
+/// Begins to initialize the subscribed topics. Every new coordinator does this at least once, which
+/// recreates any state that was lost in a disk failure.
 pub(super) fn begin_initialization(
     context: &mut GroupContext<'_>,
     draft: &GroupDraft<'_>,
@@ -98,15 +104,18 @@ pub(super) fn begin_initialization(
         return None;
     }
     let mut plan = ChangePlan::new(context, draft.id).ok()?;
-    for (name, topic) in
-        draft.group.subscribed_topics().filter_map(|name| context.cluster.topics.get_key_value(name))
+    for (name, topic) in draft
+        .group
+        .subscribed_topics()
+        .filter_map(|name| context.cluster.topics.get_key_value(name))
     {
         partitions_of(topic).for_each(|partition| plan.initialize(name, partition));
     }
     Some(plan.begin(context, draft.id))
 }
 
-/// Begins to set start offsets. Creates the group if it does not exist, but one of the topics does. Skips unknown partitions.
+/// Begins to set start offsets. Creates the group if it does not exist, but one of the topics does.
+/// Skips unknown partitions.
 pub(crate) fn begin_alter(
     context: &mut GroupContext<'_>,
     group_id: &str,
@@ -121,10 +130,13 @@ pub(crate) fn begin_alter(
     let mut plan = ChangePlan::new(context, group_id)?;
     for AlterShareGroupOffsetsRequestTopic { topic_name, partitions } in topics {
         let Some(topic) = context.cluster.topics.get(topic_name) else { continue };
-        for altered in partitions.iter().filter(|altered| topic.partition(altered.partition_index).is_some())
+        for altered in
+            partitions.iter().filter(|altered| topic.partition(altered.partition_index).is_some())
         {
             plan.initialize(topic_name, (topic.id, altered.partition_index));
-            plan.change.start_offsets.insert((topic.id, altered.partition_index), altered.start_offset);
+            plan.change
+                .start_offsets
+                .insert((topic.id, altered.partition_index), altered.start_offset);
         }
     }
     if topics.iter().any(|topic| context.cluster.topics.contains_key(&topic.topic_name)) {
@@ -141,16 +153,23 @@ pub(crate) fn begin_delete(
 ) -> Result<ShareStateChange, ErrorCode> {
     find_empty(context, group_id)?;
     let mut plan = ChangePlan::new(context, group_id)?;
-    for topic in
-        plan.topics.values_mut().filter(|topic| names.is_none_or(|names| names.contains(&topic.name)))
+    for topic in plan
+        .topics
+        .values_mut()
+        .filter(|topic| names.is_none_or(|names| names.contains(&topic.name)))
     {
         *topic = ShareTopic { name: topic.name.clone(), is_deleting: true, ..Default::default() };
     }
     Ok(plan.begin(context, group_id))
 }
 
-/// Ends the running change. `change` is None if it has failed; the next heartbeat then begins the initialization again.
-pub(crate) fn complete(context: &mut GroupContext<'_>, group_id: &str, change: Option<ShareStateChange>) {
+/// Ends the running change. `change` is None if it has failed; the next heartbeat then begins the
+/// initialization again.
+pub(crate) fn complete(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+    change: Option<ShareStateChange>,
+) {
     context.transient.share_changes.remove(group_id);
     let (Some(group), Some(change)) = (context.state.share(group_id), change) else { return };
     if let Some(sessions) = context.transient.consumer.get_mut(group_id) {
@@ -162,7 +181,8 @@ pub(crate) fn complete(context: &mut GroupContext<'_>, group_id: &str, change: O
             topic.is_deleting = false;
             topic.initialized.clear();
         }
-        let is_done = |number: &i32| !topic.is_deleting && change.initialized.contains(&(*id, *number));
+        let is_done =
+            |number: &i32| !topic.is_deleting && change.initialized.contains(&(*id, *number));
         topic.initialized.extend(topic.initializing.iter().copied().filter(is_done));
         topic.initializing.retain(|number| !is_done(number));
         topic.is_deleting || topic.initializing.len() + topic.initialized.len() > 0
@@ -176,12 +196,16 @@ pub(crate) fn complete(context: &mut GroupContext<'_>, group_id: &str, change: O
 }
 
 /// Deletes a group whose state was deleted.
-pub(crate) fn delete_group(context: &mut GroupContext<'_>, group_id: &str) -> Result<(), ErrorCode> {
+pub(crate) fn delete_group(
+    context: &mut GroupContext<'_>,
+    group_id: &str,
+) -> Result<(), ErrorCode> {
     if !find_empty(context, group_id)?.topics.is_empty() {
         return Err(ErrorCode::NON_EMPTY_GROUP);
     }
     for record in [ConsumerGroupRecord::TargetEpoch(None), ConsumerGroupRecord::Epoch(None)] {
-        context.write(GroupRecord::Share(group_id.to_owned(), ShareGroupRecord::Membership(record)));
+        context
+            .write(GroupRecord::Share(group_id.to_owned(), ShareGroupRecord::Membership(record)));
     }
     Ok(())
 }
@@ -195,7 +219,12 @@ struct ChangePlan {
 impl ChangePlan {
     /// Fails with a retriable error while another change is running.
     fn new(context: &GroupContext<'_>, group_id: &str) -> Result<Self, ErrorCode> {
-        if context.transient.share_changes.get(group_id).is_some_and(|lost_at| context.now < *lost_at) {
+        if context
+            .transient
+            .share_changes
+            .get(group_id)
+            .is_some_and(|lost_at| context.now < *lost_at)
+        {
             return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
         }
         Ok(Self { change: ShareStateChange::default(), topics: existing_topics(context, group_id) })
@@ -218,11 +247,14 @@ impl ChangePlan {
     /// Writes the intent. The change also completes deletions that have failed before.
     fn begin(mut self, context: &mut GroupContext<'_>, group_id: &str) -> ShareStateChange {
         let deleting = self.topics.values().filter(|topic| topic.is_deleting);
-        self.change.deleted =
-            deleting.flat_map(|topic| partitions_of(&context.cluster.topics[&topic.name])).collect();
+        self.change.deleted = deleting
+            .flat_map(|topic| partitions_of(&context.cluster.topics[&topic.name]))
+            .collect();
         let group_id = group_id.to_owned();
-        if self.topics != *context.state.share(&group_id).map_or(&NO_TOPICS, |group| &group.topics) {
-            context.write(GroupRecord::Share(group_id.clone(), ShareGroupRecord::Topics(self.topics)));
+        if self.topics != *context.state.share(&group_id).map_or(&NO_TOPICS, |group| &group.topics)
+        {
+            context
+                .write(GroupRecord::Share(group_id.clone(), ShareGroupRecord::Topics(self.topics)));
         }
         context.transient.share_changes.insert(group_id.clone(), context.now + CHANGE_TIMEOUT);
         context.after_write(move |context, outcome| {

@@ -4,10 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use milena_protocol::Uuid;
-use milena_protocol::messages::consumer_protocol_assignment::{ConsumerProtocolAssignment, TopicPartition};
+use milena_protocol::messages::consumer_protocol_assignment::{
+    ConsumerProtocolAssignment, TopicPartition,
+};
 
 use crate::cluster_state::ClusterState;
-use crate::coordinator::group::consumer::{ConsumerGroup, ConsumerMember, CurrentAssignment, by_topic};
+use crate::coordinator::group::consumer::{
+    ConsumerGroup, ConsumerMember, CurrentAssignment, by_topic,
+};
 use crate::coordinator::group::consumer_protocol::encode_embedded;
 use crate::coordinator::group::context::GroupContext;
 
@@ -15,12 +19,14 @@ const FNV_PRIME: i64 = 0x0100_0000_01b3;
 
 /// Hashes the ids, sizes and racks of the subscribed topics; 0 if none of them exists.
 ///
-/// The hash is in the log, so it must be the same in every process. Kafka uses another function: that costs a group one epoch when
-/// its log moves between Kafka and this broker.
+/// The hash is in the log, so it must be the same in every process. Kafka uses another function:
+/// that costs a group one epoch when its log moves between Kafka and this broker.
 pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -> i64 {
     let mut hash = 0;
     let mut add = |bytes: &[u8]| {
-        hash = bytes.iter().fold(hash, |hash: i64, byte| (hash ^ i64::from(*byte)).wrapping_mul(FNV_PRIME));
+        hash = bytes
+            .iter()
+            .fold(hash, |hash: i64, byte| (hash ^ i64::from(*byte)).wrapping_mul(FNV_PRIME));
     };
     for topic in group.subscribed_topics().filter_map(|name| context.cluster.topics.get(name)) {
         add(&topic.id.0);
@@ -40,7 +46,11 @@ pub(super) fn metadata_hash(context: &GroupContext<'_>, group: &ConsumerGroup) -
 
 /// Whether the cluster has changed since the group's metadata hash was last found correct.
 pub(super) fn is_hash_unchecked(context: &GroupContext<'_>, group_id: &str) -> bool {
-    context.transient.consumer.get(group_id).is_none_or(|sessions| !sessions.hashed.is(context.cluster))
+    context
+        .transient
+        .consumer
+        .get(group_id)
+        .is_none_or(|sessions| !sessions.hashed.is(context.cluster))
 }
 
 /// Returns the existing topics to which a member subscribes, with their partition counts.
@@ -74,8 +84,9 @@ impl<'a> AssignedTopicNames<'a> {
 
     /// Encodes an assignment for a classic member.
     pub(super) fn encode_assignment(&self, current: &CurrentAssignment) -> Bytes {
-        let topics = by_topic(current.assigned.keys())
-            .filter_map(|(id, partitions)| Some(TopicPartition { topic: self.get(id)?, partitions }));
+        let topics = by_topic(current.assigned.keys()).filter_map(|(id, partitions)| {
+            Some(TopicPartition { topic: self.get(id)?, partitions })
+        });
         let assignment =
             ConsumerProtocolAssignment { assigned_partitions: topics.collect(), user_data: None };
         // All versions have the same fields, and no topic name is too long.

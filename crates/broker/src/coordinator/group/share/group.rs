@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use milena_protocol::messages::share_group_current_member_assignment_value::TopicPartitions;
-use milena_protocol::messages::share_group_state_partition_metadata_value::{TopicInfo, TopicPartitionsInfo};
+use milena_protocol::messages::share_group_state_partition_metadata_value::{
+    TopicInfo, TopicPartitionsInfo,
+};
 use milena_protocol::messages::share_group_target_assignment_member_value::TopicPartition;
 use milena_protocol::messages::*;
 use milena_protocol::{DecodeError, Decoder, EncodeError, Message, RecordKey, Uuid};
@@ -34,7 +36,11 @@ pub(crate) struct ShareTopic {
 impl ShareTopic {
     /// Returns the number of partitions before the first one that is not initialized.
     pub(crate) fn assignable_partitions(&self) -> usize {
-        self.initialized.iter().zip(0..).take_while(|(number, expected)| *number == expected).count()
+        self.initialized
+            .iter()
+            .zip(0..)
+            .take_while(|(number, expected)| *number == expected)
+            .count()
     }
 }
 
@@ -67,8 +73,10 @@ impl ShareGroup {
 
     /// Estimates the memory of the group. It is 0 if and only if the group has no records.
     pub(crate) fn bytes(&self) -> usize {
-        let entries =
-            self.topics.values().map(|topic| 1 + topic.initializing.len() + topic.initialized.len());
+        let entries = self
+            .topics
+            .values()
+            .map(|topic| 1 + topic.initializing.len() + topic.initialized.len());
         self.membership.bytes() + entries.sum::<usize>() * PARTITION_BYTES
     }
 }
@@ -84,7 +92,11 @@ pub(crate) fn encode_share(
         ShareGroupRecord::Membership(record) => record.clone(),
         ShareGroupRecord::Topics(topics) => {
             let value = (!topics.is_empty()).then(|| topics_to_value(topics));
-            return encode(&ShareGroupStatePartitionMetadataKey { group_id }, value.as_ref(), VERSION);
+            return encode(
+                &ShareGroupStatePartitionMetadataKey { group_id },
+                value.as_ref(),
+                VERSION,
+            );
         }
     };
     match record {
@@ -97,8 +109,15 @@ pub(crate) fn encode_share(
         }
         ConsumerGroupRecord::Member(member_id, member) => {
             let value = member.map(|member| {
-                let ConsumerMember { rack_id, client_id, client_host, subscribed_topic_names, .. } = *member;
-                ShareGroupMemberMetadataValue { rack_id, client_id, client_host, subscribed_topic_names }
+                let ConsumerMember {
+                    rack_id, client_id, client_host, subscribed_topic_names, ..
+                } = *member;
+                ShareGroupMemberMetadataValue {
+                    rack_id,
+                    client_id,
+                    client_host,
+                    subscribed_topic_names,
+                }
             });
             encode(&ShareGroupMemberMetadataKey { group_id, member_id }, value.as_ref(), VERSION)
         }
@@ -115,7 +134,11 @@ pub(crate) fn encode_share(
                     .map(|(topic_id, partitions)| TopicPartition { topic_id, partitions })
                     .collect(),
             });
-            encode(&ShareGroupTargetAssignmentMemberKey { group_id, member_id }, value.as_ref(), VERSION)
+            encode(
+                &ShareGroupTargetAssignmentMemberKey { group_id, member_id },
+                value.as_ref(),
+                VERSION,
+            )
         }
         ConsumerGroupRecord::Current(member_id, current) => {
             let value = current.map(|current| ShareGroupCurrentMemberAssignmentValue {
@@ -126,7 +149,11 @@ pub(crate) fn encode_share(
                     .map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions })
                     .collect(),
             });
-            encode(&ShareGroupCurrentMemberAssignmentKey { group_id, member_id }, value.as_ref(), VERSION)
+            encode(
+                &ShareGroupCurrentMemberAssignmentKey { group_id, member_id },
+                value.as_ref(),
+                VERSION,
+            )
         }
         ConsumerGroupRecord::PartitionMetadata | ConsumerGroupRecord::Pattern(..) => {
             unreachable!("no operation on a share group writes {record:?}")
@@ -142,10 +169,14 @@ pub(crate) fn decode_share(
 ) -> Result<Option<(String, ShareGroupRecord)>, DecodeError> {
     let (group_id, record) = match record_type {
         ShareGroupMetadataKey::RECORD_TYPE => {
-            let value = decode_value(value)?.map(|ShareGroupMetadataValue { epoch, metadata_hash }| {
-                ConsumerGroupMetadataValue { epoch, metadata_hash }
-            });
-            (ShareGroupMetadataKey::decode(key, KEY_VERSION)?.group_id, ConsumerGroupRecord::Epoch(value))
+            let value =
+                decode_value(value)?.map(|ShareGroupMetadataValue { epoch, metadata_hash }| {
+                    ConsumerGroupMetadataValue { epoch, metadata_hash }
+                });
+            (
+                ShareGroupMetadataKey::decode(key, KEY_VERSION)?.group_id,
+                ConsumerGroupRecord::Epoch(value),
+            )
         }
         ShareGroupMemberMetadataKey::RECORD_TYPE => {
             let key = ShareGroupMemberMetadataKey::decode(key, KEY_VERSION)?;
@@ -155,30 +186,43 @@ pub(crate) fn decode_share(
         ShareGroupTargetAssignmentMetadataKey::RECORD_TYPE => {
             let key = ShareGroupTargetAssignmentMetadataKey::decode(key, KEY_VERSION)?;
             let value = decode_value(value)?.map(
-                |ShareGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp }| {
-                    ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp }
+                |ShareGroupTargetAssignmentMetadataValue {
+                     assignment_epoch,
+                     assignment_timestamp,
+                 }| {
+                    ConsumerGroupTargetAssignmentMetadataValue {
+                        assignment_epoch,
+                        assignment_timestamp,
+                    }
                 },
             );
             (key.group_id, ConsumerGroupRecord::TargetEpoch(value))
         }
         ShareGroupTargetAssignmentMemberKey::RECORD_TYPE => {
             let key = ShareGroupTargetAssignmentMemberKey::decode(key, KEY_VERSION)?;
-            let target =
-                decode_value(value)?.map(|ShareGroupTargetAssignmentMemberValue { topic_partitions }| {
+            let target = decode_value(value)?.map(
+                |ShareGroupTargetAssignmentMemberValue { topic_partitions }| {
                     topic_partitions
                         .into_iter()
                         .flat_map(|topic| of_topic(topic.topic_id, topic.partitions))
                         .collect()
-                });
+                },
+            );
             (key.group_id, ConsumerGroupRecord::Target(key.member_id, target))
         }
         ShareGroupCurrentMemberAssignmentKey::RECORD_TYPE => {
             let key = ShareGroupCurrentMemberAssignmentKey::decode(key, KEY_VERSION)?;
-            let current = decode_value(value)?.map(|value: ShareGroupCurrentMemberAssignmentValue| {
-                let topics = value.assigned_partitions.into_iter();
-                let assigned = topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
-                CurrentAssignment::shared(value.member_epoch, value.previous_member_epoch, assigned)
-            });
+            let current =
+                decode_value(value)?.map(|value: ShareGroupCurrentMemberAssignmentValue| {
+                    let topics = value.assigned_partitions.into_iter();
+                    let assigned =
+                        topics.flat_map(|topic| of_topic(topic.topic_id, topic.partitions));
+                    CurrentAssignment::shared(
+                        value.member_epoch,
+                        value.previous_member_epoch,
+                        assigned,
+                    )
+                });
             (key.group_id, ConsumerGroupRecord::Current(key.member_id, current))
         }
         ShareGroupStatePartitionMetadataKey::RECORD_TYPE => {
@@ -192,8 +236,10 @@ pub(crate) fn decode_share(
 }
 
 pub(crate) fn to_member(value: ShareGroupMemberMetadataValue) -> ConsumerMember {
-    let ShareGroupMemberMetadataValue { rack_id, client_id, client_host, subscribed_topic_names } = value;
-    let unset = ConsumerMember { instance_id: None, classic_member_metadata: None, ..Default::default() };
+    let ShareGroupMemberMetadataValue { rack_id, client_id, client_host, subscribed_topic_names } =
+        value;
+    let unset =
+        ConsumerMember { instance_id: None, classic_member_metadata: None, ..Default::default() };
     ConsumerMember { rack_id, client_id, client_host, subscribed_topic_names, ..unset }
 }
 
@@ -202,7 +248,11 @@ fn topics_to_value(topics: &ShareTopics) -> ShareGroupStatePartitionMetadataValu
     for (&topic_id, topic) in topics {
         let listed = |partitions: &BTreeSet<i32>| {
             let (topic_name, partitions) = (topic.name.clone(), Vec::from_iter(partitions.clone()));
-            (!partitions.is_empty()).then_some(TopicPartitionsInfo { topic_id, topic_name, partitions })
+            (!partitions.is_empty()).then_some(TopicPartitionsInfo {
+                topic_id,
+                topic_name,
+                partitions,
+            })
         };
         value.initializing_topics.extend(listed(&topic.initializing));
         value.initialized_topics.extend(listed(&topic.initialized));
@@ -217,10 +267,18 @@ fn topics_from_value(value: ShareGroupStatePartitionMetadataValue) -> ShareTopic
     let mut topics = ShareTopics::new();
     let named = |name| ShareTopic { name, ..Default::default() };
     for topic in value.initializing_topics {
-        topics.entry(topic.topic_id).or_insert(named(topic.topic_name)).initializing.extend(topic.partitions);
+        topics
+            .entry(topic.topic_id)
+            .or_insert(named(topic.topic_name))
+            .initializing
+            .extend(topic.partitions);
     }
     for topic in value.initialized_topics {
-        topics.entry(topic.topic_id).or_insert(named(topic.topic_name)).initialized.extend(topic.partitions);
+        topics
+            .entry(topic.topic_id)
+            .or_insert(named(topic.topic_name))
+            .initialized
+            .extend(topic.partitions);
     }
     for topic in value.deleting_topics {
         topics.entry(topic.topic_id).or_insert(named(topic.topic_name)).is_deleting = true;

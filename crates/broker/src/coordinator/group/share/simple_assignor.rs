@@ -1,5 +1,5 @@
-//! The assignor `simple`. Each partition first gets one member, as with `uniform`. Each member that is left over then joins a
-//! partition with the fewest members.
+//! The assignor `simple`. Each partition first gets one member, as with `uniform`. Each member that
+//! is left over then joins a partition with the fewest members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,9 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     let mut seen = PartitionSet::new();
     let disjoint: Vec<PartitionSet> = members
         .iter()
-        .map(|member| member.target.iter().copied().filter(|partition| seen.insert(*partition)).collect())
+        .map(|member| {
+            member.target.iter().copied().filter(|partition| seen.insert(*partition)).collect()
+        })
         .collect();
     let owners = members.iter().zip(&disjoint).map(|(member, target)| Subscriber {
         topics: member.topics.clone(),
@@ -26,7 +28,8 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
 
     let mut unassigned: BTreeSet<usize> =
         (0..members.len()).filter(|index| targets[*index].is_empty()).collect();
-    // For each topic, its partitions as pairs of the number of additional members and the partition id.
+    // For each topic, its partitions as pairs of the number of additional members and the partition
+    // id.
     let mut loads = BTreeMap::<Uuid, BTreeSet<(usize, i32)>>::new();
     for (topic_id, size) in unassigned.iter().flat_map(|index| &members[*index].topics) {
         loads.entry(*topic_id).or_insert_with(|| std::iter::repeat_n(0, *size).zip(0..).collect());
@@ -36,9 +39,9 @@ pub(crate) fn assign(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
             let Subscriber { topics, target, .. } = &members[*index];
             let ((load, number), topic_id) =
                 topics.keys().filter_map(|id| Some((*loads[id].first()?, *id))).min()?;
-            let kept = target
-                .iter()
-                .find(|(id, number)| topics.contains_key(id) && loads[id].contains(&(load, *number)));
+            let kept = target.iter().find(|(id, number)| {
+                topics.contains_key(id) && loads[id].contains(&(load, *number))
+            });
             // Members that can stay come first, then new members, and last those that have to move.
             let order = (kept.is_none(), !target.is_empty());
             Some((order, load, *index, kept.copied().unwrap_or((topic_id, number))))

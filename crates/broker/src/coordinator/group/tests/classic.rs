@@ -18,11 +18,19 @@ fn coordinator_01_joins_that_do_not_match_the_group_are_refused() {
     let mut groups = Groups::pair();
     let cases: [(ErrorCode, &str, ChangeJoin); 6] = [
         (ErrorCode::INVALID_GROUP_ID, "", |join| join.group_id = String::new()),
-        (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| join.session_timeout = Duration::from_secs(1)),
-        (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| join.session_timeout = Duration::from_hours(1)),
+        (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| {
+            join.session_timeout = Duration::from_secs(1)
+        }),
+        (ErrorCode::INVALID_SESSION_TIMEOUT, "", |join| {
+            join.session_timeout = Duration::from_hours(1)
+        }),
         (ErrorCode::UNKNOWN_MEMBER_ID, "m9", |_| {}),
-        (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| join.protocol_type = "connect".to_owned()),
-        (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| join.protocols[0].0 = "sticky".to_owned()),
+        (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| {
+            join.protocol_type = "connect".to_owned()
+        }),
+        (ErrorCode::INCONSISTENT_GROUP_PROTOCOL, "", |join| {
+            join.protocols[0].0 = "sticky".to_owned()
+        }),
     ];
     for (expected, member_id, change) in cases {
         assert_eq!(refused(groups.join_as(member_id, change)), expected);
@@ -74,8 +82,8 @@ fn coordinator_03_new_group_waits_for_more_members() {
         groups.shard.advance(2 * second);
         joins.push(groups.join(""));
     }
-    // The member that joined at second 2 has extended the wait to second 6, and the one of second 4 to second
-    // 9.
+    // The member that joined at second 2 has extended the wait to second 6, and the one of second 4
+    // to second 9.
     groups.shard.advance(2 * second);
     assert!(joins[0].try_receive().is_none());
     groups.shard.advance(3 * second);
@@ -130,14 +138,18 @@ fn coordinator_05_all_members_support_the_chosen_protocol() {
     let mut groups = Groups::new();
     let protocols = |names: &'static [&'static str]| {
         move |join: &mut JoinGroup| {
-            join.protocols = names.iter().map(|name| ((*name).to_owned(), (*name).into())).collect();
+            join.protocols =
+                names.iter().map(|name| ((*name).to_owned(), (*name).into())).collect();
         }
     };
     let _first = groups.join_as("", protocols(&["sticky", "range"]));
     let mut second = groups.join_as("", protocols(&["range", "roundrobin"]));
     let leader = joined(&mut groups.join_as("m1", protocols(&["sticky", "range"])));
     assert_eq!(joined(&mut second).protocol.as_deref(), Some("range"));
-    assert!(leader.members.iter().all(|(_, _, metadata)| metadata == "range"), "that protocol's metadata");
+    assert!(
+        leader.members.iter().all(|(_, _, metadata)| metadata == "range"),
+        "that protocol's metadata"
+    );
 }
 
 #[test]
@@ -164,7 +176,11 @@ fn coordinator_07_assignments_are_answered_when_replicated() {
     assert!(leader.try_receive().is_none() && follower.try_receive().is_none());
     groups.shard.replicate();
     assert_eq!(response_of(leader).unwrap().assignment, "one");
-    assert_eq!(response_of(follower).unwrap().assignment, "", "the leader assigned nothing to this member");
+    assert_eq!(
+        response_of(follower).unwrap().assignment,
+        "",
+        "the leader assigned nothing to this member"
+    );
 }
 
 #[test]
@@ -175,7 +191,10 @@ fn coordinator_07_refused_assignments_begin_a_new_rebalance() {
     groups.shard.refuses_with = Some(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     let leader = groups.sync("m1", 3, &[("m1", "one"), ("m2", "two")]);
     let errors = (response_of(leader).unwrap_err(), response_of(follower).unwrap_err());
-    assert_eq!(errors, (ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::COORDINATOR_NOT_AVAILABLE));
+    assert_eq!(
+        errors,
+        (ErrorCode::COORDINATOR_NOT_AVAILABLE, ErrorCode::COORDINATOR_NOT_AVAILABLE)
+    );
     assert_eq!(groups.heartbeat("m1", 3), Err(ErrorCode::REBALANCE_IN_PROGRESS));
     groups.shard.refuses_with = None;
     let mut first = groups.join("m1");
@@ -199,7 +218,8 @@ fn coordinator_08_unknown_member_and_old_generation_are_refused() {
         protocol: Some("sticky".to_owned()),
         assignments: Vec::new(),
     };
-    let synced = groups.shard.submit(key(), move |context, to| membership::sync(context, to, &sync));
+    let synced =
+        groups.shard.submit(key(), move |context, to| membership::sync(context, to, &sync));
     assert_eq!(response_of(synced), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     assert_eq!(
         response_of(groups.sync("m2", 2, &[])).unwrap().assignment,
@@ -230,7 +250,11 @@ fn coordinator_09_heartbeat_in_a_rebalance_renews_the_session() {
         groups.shard.advance(SESSION / 2);
     }
     assert_eq!(groups.heartbeat("m1", 2), Err(ErrorCode::REBALANCE_IN_PROGRESS));
-    assert_eq!(groups.heartbeat("m2", 2), Err(ErrorCode::UNKNOWN_MEMBER_ID), "the member sent no heartbeat");
+    assert_eq!(
+        groups.heartbeat("m2", 2),
+        Err(ErrorCode::UNKNOWN_MEMBER_ID),
+        "the member sent no heartbeat"
+    );
 }
 
 #[test]
@@ -340,7 +364,10 @@ fn coordinator_12_static_member_with_new_protocol_rebalances() {
         join.protocols.insert(0, ("sticky".to_owned(), Bytes::new()));
     });
     let back = joined(&mut back);
-    assert_eq!((back.generation, back.protocol.as_deref(), back.skip_assignment), (2, Some("sticky"), false));
+    assert_eq!(
+        (back.generation, back.protocol.as_deref(), back.skip_assignment),
+        (2, Some("sticky"), false)
+    );
 }
 
 #[test]

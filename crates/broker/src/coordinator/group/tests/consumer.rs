@@ -8,7 +8,11 @@ fn with_assignor(name: &str, request: Request) -> Request {
 }
 
 fn with_pattern(pattern: &str, request: Request) -> Request {
-    Request { subscribed_topic_regex: Some(pattern.to_owned()), subscribed_topic_names: None, ..request }
+    Request {
+        subscribed_topic_regex: Some(pattern.to_owned()),
+        subscribed_topic_names: None,
+        ..request
+    }
 }
 
 /// The topics in the target assignment of the first member, after the assignment interval.
@@ -54,7 +58,8 @@ fn coordinator_16_epoch_follows_members_and_topics() {
     assert_eq!(epoch_after(|groups| _ = groups.shard.cluster.topics.remove("u")), 2);
     assert_eq!(epoch_after(|groups| _ = groups.send(joining("b"))), 3);
     let subscribe = |groups: &mut Groups| {
-        groups.send(Request { subscribed_topic_names: Some(vec!["u".to_owned()]), ..plain("b", 2) });
+        groups
+            .send(Request { subscribed_topic_names: Some(vec!["u".to_owned()]), ..plain("b", 2) });
     };
     assert_eq!(epoch_after(subscribe), 4);
     assert_eq!(epoch_after(|groups| groups.set_topic("u", 2, 4)), 5);
@@ -78,9 +83,15 @@ fn coordinator_17_one_assignment_covers_all_new_members() {
     }
     groups.shard.advance(ASSIGNMENT_INTERVAL / 2);
     let group = groups.consumer_group();
-    assert_eq!((group.group_state.as_str(), group.group_epoch, group.assignment_epoch), ("Assigning", 5, 2));
+    assert_eq!(
+        (group.group_state.as_str(), group.group_epoch, group.assignment_epoch),
+        ("Assigning", 5, 2)
+    );
     groups.shard.advance(ASSIGNMENT_INTERVAL / 2);
-    assert_eq!((groups.consumer_group().assignment_epoch, groups.last_batch()), (5, vec![7, 7, 7, 7, 6]));
+    assert_eq!(
+        (groups.consumer_group().assignment_epoch, groups.last_batch()),
+        (5, vec![7, 7, 7, 7, 6])
+    );
 }
 
 #[test]
@@ -133,7 +144,10 @@ fn coordinator_21_assignment_is_sent_only_when_needed() {
     assert_eq!(groups.send(owning("a", 3, &[0, 1])), (3, None));
     assert_eq!(groups.send(full("a", 3, &[0, 1])), (3, Some(vec![0, 1])));
     assert_eq!(groups.response_to(plain("a", 3)).heartbeat_interval_ms, 5_000);
-    groups.shard.config.set("g", &[("consumer.heartbeat.interval.ms".to_owned(), "7000".to_owned())].into());
+    groups
+        .shard
+        .config
+        .set("g", &[("consumer.heartbeat.interval.ms".to_owned(), "7000".to_owned())].into());
     assert_eq!(groups.response_to(plain("a", 3)).heartbeat_interval_ms, 7_000);
     assert_eq!(groups.shard.log.len(), writes);
 }
@@ -156,7 +170,10 @@ fn coordinator_22_static_member_keeps_its_place() {
     assert_eq!(groups.error_of(as_static(joining("b"))), ErrorCode::UNRELEASED_INSTANCE_ID);
     assert_eq!(groups.send(as_static(plain("a", -2))), (-2, None));
     groups.shard.advance(CONSUMER_SESSION / 2);
-    assert_eq!((groups.send(as_static(joining("b"))), groups.consumer_group().group_epoch), (first, 2));
+    assert_eq!(
+        (groups.send(as_static(joining("b"))), groups.consumer_group().group_epoch),
+        (first, 2)
+    );
     assert_eq!(groups.error_of(as_static(plain("a", 2))), ErrorCode::FENCED_INSTANCE_ID);
     groups.send(as_static(plain("b", -2)));
     groups.shard.advance(CONSUMER_SESSION);
@@ -168,7 +185,10 @@ fn coordinator_14_admin_removes_a_consumer_by_instance_id() {
     let mut groups = Groups::new();
     groups.send(as_static(joining("a")));
     let responses = groups.leave(&[("b", Some("i")), ("", Some("i")), ("a", None)]);
-    assert_eq!(responses, [Err(ErrorCode::FENCED_INSTANCE_ID), Ok(()), Err(ErrorCode::UNKNOWN_MEMBER_ID)]);
+    assert_eq!(
+        responses,
+        [Err(ErrorCode::FENCED_INSTANCE_ID), Ok(()), Err(ErrorCode::UNKNOWN_MEMBER_ID)]
+    );
     assert_eq!(groups.consumer_group().members, []);
 }
 
@@ -181,7 +201,8 @@ fn coordinator_23_most_requested_assignor_is_used() {
     }
     groups.shard.advance(ASSIGNMENT_INTERVAL);
     let group = groups.consumer_group();
-    let targets = group.members.into_iter().flat_map(|member| member.target_assignment.topic_partitions);
+    let targets =
+        group.members.into_iter().flat_map(|member| member.target_assignment.topic_partitions);
     assert_eq!(targets.flat_map(|topic| topic.partitions).collect::<Vec<_>>(), [0, 1, 2, 3]);
     assert_eq!(group.assignor_name, "range");
 }
@@ -280,7 +301,8 @@ fn coordinator_49_assignment_without_a_member_expires_after_loading() {
     use super::super::records::GroupRecord;
 
     let mut groups = Groups::consumer_pair();
-    let lost = GroupRecord::Consumer("g".to_owned(), ConsumerGroupRecord::Member("a".to_owned(), None));
+    let lost =
+        GroupRecord::Consumer("g".to_owned(), ConsumerGroupRecord::Member("a".to_owned(), None));
     let _written = groups.shard.submit::<()>(key(), |context, _| context.write(lost));
     groups.shard.change_leader();
     for _ in 0..2 {
@@ -299,7 +321,10 @@ fn coordinator_52_description_has_current_and_target() {
         ("Reconciling", 3, 3)
     );
     let (a, b) = (&group.members[0], &group.members[1]);
-    assert_eq!((a.member_epoch, a.member_type, a.subscribed_topic_names.concat()), (2, 1, "t".to_owned()));
+    assert_eq!(
+        (a.member_epoch, a.member_type, a.subscribed_topic_names.concat()),
+        (2, 1, "t".to_owned())
+    );
     assert_eq!(a.assignment.topic_partitions[0].partitions, [0, 1]);
     assert_eq!(b.assignment.topic_partitions, []);
     assert_eq!(b.target_assignment.topic_partitions[0].partitions, [2, 3]);

@@ -7,7 +7,10 @@ use super::*;
 fn coordinator_32_old_epoch_may_commit_what_it_still_holds() {
     let mut groups = Groups::consumer_pair();
     let stale = Err(ErrorCode::STALE_MEMBER_EPOCH);
-    assert_eq!([1, 2, 3, 4].map(|epoch| groups.commit_as("a", epoch)), [stale, Ok(()), Ok(()), stale]);
+    assert_eq!(
+        [1, 2, 3, 4].map(|epoch| groups.commit_as("a", epoch)),
+        [stale, Ok(()), Ok(()), stale]
+    );
     assert_eq!(groups.commit_as("b", 2), stale);
     assert_eq!(groups.commit_as("", -1), Err(ErrorCode::UNKNOWN_MEMBER_ID));
     let old_version = MemberInGeneration { supports_member_epochs: false, ..member("a", 3) };
@@ -27,7 +30,9 @@ fn coordinator_34_fetch_of_a_member_needs_its_epoch() {
     let mut error_of = |id: &str, epoch| {
         let member = Some((id.to_owned(), epoch));
         response_of(
-            groups.shard.submit(key(), |context, to| committed::fetch(context, to, "g", member, None)),
+            groups
+                .shard
+                .submit(key(), |context, to| committed::fetch(context, to, "g", member, None)),
         )
         .err()
     };
@@ -62,8 +67,9 @@ fn coordinator_36_consumer_offsets_expire_from_the_commit() {
 fn coordinator_37_consumer_group_in_use_is_not_deleted() {
     let mut groups = with_offsets();
     let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
-    let deleted =
-        groups.shard.submit(key(), |context, to| committed::delete_offsets(context, to, "g", topics));
+    let deleted = groups
+        .shard
+        .submit(key(), |context, to| committed::delete_offsets(context, to, "g", topics));
     let errors: Vec<_> = response_of(deleted).unwrap().into_values().collect();
     assert_eq!(errors, [ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE]);
     assert_eq!(groups.delete("g"), Err(ErrorCode::NON_EMPTY_GROUP));

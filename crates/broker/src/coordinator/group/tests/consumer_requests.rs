@@ -20,7 +20,12 @@ pub(super) const ASSIGNMENT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A heartbeat without optional fields.
 pub(super) fn plain(member_id: &str, member_epoch: i32) -> Request {
-    Request { group_id: "g".to_owned(), member_id: member_id.to_owned(), member_epoch, ..Default::default() }
+    Request {
+        group_id: "g".to_owned(),
+        member_id: member_id.to_owned(),
+        member_epoch,
+        ..Default::default()
+    }
 }
 
 /// A heartbeat that lists the owned partitions of `t`.
@@ -49,7 +54,14 @@ pub(super) fn as_static(request: Request) -> Request {
 
 /// The partition numbers in a response, if it has an assignment.
 pub(super) fn partitions_in(response: Response) -> Option<Vec<i32>> {
-    Some(response.assignment?.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect())
+    Some(
+        response
+            .assignment?
+            .topic_partitions
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .collect(),
+    )
 }
 
 /// Partitions of `t`, as the leader of a classic group assigns them.
@@ -58,8 +70,11 @@ pub(super) fn classic_assignment(partitions: &[i32]) -> Bytes {
         topic: "t".to_owned(),
         partitions: partitions.to_vec(),
     };
-    encode_embedded(&ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None }, 3)
-        .unwrap()
+    encode_embedded(
+        &ConsumerProtocolAssignment { assigned_partitions: vec![topic], user_data: None },
+        3,
+    )
+    .unwrap()
 }
 
 pub(super) fn classic_partitions(assignment: &Bytes) -> Vec<i32> {
@@ -78,7 +93,9 @@ impl Groups {
             client_host,
             may_describe: Arc::new(move |topic| topic != hidden),
         };
-        self.shard.submit(key(), move |context, to| consumer_membership::heartbeat(context, to, &heartbeat))
+        self.shard.submit(key(), move |context, to| {
+            consumer_membership::heartbeat(context, to, &heartbeat)
+        })
     }
 
     pub(super) fn response_to(&mut self, request: Request) -> Response {
@@ -98,25 +115,32 @@ impl Groups {
     }
 
     pub(super) fn consumer_group(&mut self) -> DescribedGroup {
-        response_of(
-            self.shard
-                .submit(key(), |context, to| consumer_membership::describe(context, to, "g".to_owned())),
-        )
+        response_of(self.shard.submit(key(), |context, to| {
+            consumer_membership::describe(context, to, "g".to_owned())
+        }))
         .unwrap()
     }
 
     /// Sends the JoinGroup of a cooperative member that owns partitions of `t`.
-    pub(super) fn join_owning(&mut self, member_id: &str, partitions: &[i32]) -> PendingResponse<JoinResult> {
+    pub(super) fn join_owning(
+        &mut self,
+        member_id: &str,
+        partitions: &[i32],
+    ) -> PendingResponse<JoinResult> {
         let owned = consumer_protocol_subscription::TopicPartition {
             topic: "t".to_owned(),
             partitions: partitions.to_vec(),
         };
         let (topics, owned_partitions) = (vec!["t".to_owned()], vec![owned]);
-        let subscription = ConsumerProtocolSubscription { topics, owned_partitions, ..Default::default() };
-        self.join_as(member_id, |join| join.protocols[0].1 = encode_embedded(&subscription, 3).unwrap())
+        let subscription =
+            ConsumerProtocolSubscription { topics, owned_partitions, ..Default::default() };
+        self.join_as(member_id, |join| {
+            join.protocols[0].1 = encode_embedded(&subscription, 3).unwrap()
+        })
     }
 
-    /// Member `a` has epoch 2 and must revoke partitions 2 and 3. Member `b` has epoch 3 and waits for them.
+    /// Member `a` has epoch 2 and must revoke partitions 2 and 3. Member `b` has epoch 3 and waits
+    /// for them.
     pub(super) fn revoking() -> Self {
         let mut groups = Self::new();
         assert_eq!(groups.send(joining("a")), (2, Some(vec![0, 1, 2, 3])));
@@ -139,8 +163,11 @@ impl Groups {
     pub(super) fn last_batch(&self) -> Vec<i8> {
         let mut batches =
             milena_protocol::records::RecordBatches::new(self.shard.log.last().unwrap().clone());
-        let records = batches.next().unwrap().unwrap().records(1 << 20).unwrap().map(Result::unwrap);
+        let records =
+            batches.next().unwrap().unwrap().records(1 << 20).unwrap().map(Result::unwrap);
         assert!(batches.next().is_none());
-        records.map(|record| record.key.unwrap()[1].cast_signed() * record.value.map_or(-1, |_| 1)).collect()
+        records
+            .map(|record| record.key.unwrap()[1].cast_signed() * record.value.map_or(-1, |_| 1))
+            .collect()
     }
 }

@@ -24,13 +24,19 @@ fn coordinator_46_group_record_has_all_member_fields() {
     drop(join);
     groups.sync("m1", 1, &[("m1", "all")]);
     let written = groups.shard.state().classic("g").unwrap();
-    assert_eq!((written.protocol_type.as_str(), written.protocol.as_deref()), ("consumer", Some("range")));
+    assert_eq!(
+        (written.protocol_type.as_str(), written.protocol.as_deref()),
+        ("consumer", Some("range"))
+    );
     assert_eq!((written.generation, written.leader.as_deref()), (1, Some("m1")));
     let member = &written.members[0];
     assert_eq!((member.member_id.as_str(), member.group_instance_id.as_deref()), ("m1", Some("i")));
     assert_eq!((member.client_id.as_str(), member.client_host.as_str()), ("c", "/127.0.0.1"));
     assert_eq!((member.session_timeout, member.rebalance_timeout), (10_000, 60_000));
-    assert_eq!((&member.subscription, &member.assignment), (&subscription(&["t"]), &Bytes::from("all")));
+    assert_eq!(
+        (&member.subscription, &member.assignment),
+        (&subscription(&["t"]), &Bytes::from("all"))
+    );
 }
 
 #[test]
@@ -57,7 +63,8 @@ fn coordinator_48_member_that_was_never_written_is_unknown() {
 #[test]
 fn static_member_that_returned_in_a_rebalance_is_not_fenced() {
     let mut groups = Groups::new();
-    let instance = |name: &'static str| move |join: &mut JoinGroup| join.instance_id = Some(name.to_owned());
+    let instance =
+        |name: &'static str| move |join: &mut JoinGroup| join.instance_id = Some(name.to_owned());
     let _first = groups.join_as("", instance("i"));
     groups.sync("m1", 1, &[("m1", "all")]);
     let _other = groups.join_as("", instance("other"));
@@ -125,8 +132,12 @@ fn coordinator_40_records_of_earlier_versions_are_read() {
     value.i64(1_000);
     value.i64(2_000);
     let (key, value) = (key.finish().concat().into(), value.finish().concat().into());
-    let Ok(Some(GroupRecord::Offset(key, Some(value)))) = GroupRecord::decode(key, Some(value)) else {
+    let Ok(Some(GroupRecord::Offset(key, Some(value)))) = GroupRecord::decode(key, Some(value))
+    else {
         panic!("no offset")
     };
-    assert_eq!((key.topic.as_str(), key.partition, value.offset, value.topic_id), ("t", 3, 7, Uuid::ZERO));
+    assert_eq!(
+        (key.topic.as_str(), key.partition, value.offset, value.topic_id),
+        ("t", 3, 7, Uuid::ZERO)
+    );
 }

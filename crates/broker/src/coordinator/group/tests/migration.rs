@@ -25,10 +25,14 @@ fn classic() -> Groups {
 /// Joins and syncs as m1. Returns the generation and the assignment.
 fn rejoin(groups: &mut Groups, owned: &[i32]) -> (i32, Vec<i32>) {
     let generation = joined(&mut groups.join_owning("m1", owned)).generation;
-    (generation, classic_partitions(&response_of(groups.sync("m1", generation, &[])).unwrap().assignment))
+    (
+        generation,
+        classic_partitions(&response_of(groups.sync("m1", generation, &[])).unwrap().assignment),
+    )
 }
 
-/// A stable group in epoch 2: the classic member m1 has partitions 0 and 1, and the static member `a` has 2 and 3.
+/// A stable group in epoch 2: the classic member m1 has partitions 0 and 1, and the static member
+/// `a` has 2 and 3.
 fn mixed() -> Groups {
     let mut groups = classic();
     groups.send(as_static(joining("a")));
@@ -65,7 +69,8 @@ fn coordinator_28_impossible_upgrade_leaves_the_group_alone() {
     let (mut by_policy, mut too_large) = (classic(), classic());
     by_policy.shard.config.broker.consumer.migration_policy = Policy::Downgrade;
     too_large.shard.config.broker.consumer.max_size = 0;
-    let custom = ConsumerProtocolAssignment { user_data: Some("tasks".into()), ..Default::default() };
+    let custom =
+        ConsumerProtocolAssignment { user_data: Some("tasks".into()), ..Default::default() };
     for (mut groups, reason) in [
         (by_policy, "migration.policy"),
         (too_large, "max.size"),
@@ -98,7 +103,10 @@ fn coordinator_29_classic_member_revokes_by_joining_twice() {
     assert_eq!(rejoin(&mut groups, &[0, 1, 2, 3]), (1, vec![0, 1]));
     assert_eq!((groups.send(plain("a", 2)), groups.heartbeat("m1", 1)), ((2, None), REJOIN));
     assert_eq!(rejoin(&mut groups, &[0, 1]), (2, vec![0, 1]));
-    assert_eq!((groups.send(plain("a", 2)), groups.heartbeat("m1", 2)), ((2, Some(vec![2, 3])), Ok(())));
+    assert_eq!(
+        (groups.send(plain("a", 2)), groups.heartbeat("m1", 2)),
+        ((2, Some(vec![2, 3])), Ok(()))
+    );
 }
 
 #[test]

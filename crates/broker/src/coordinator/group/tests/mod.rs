@@ -22,7 +22,8 @@ use milena_protocol::messages::{ConsumerProtocolSubscription, OffsetCommitValue}
 use milena_protocol::{Encoder, ErrorCode, Message, Uuid};
 
 use super::classic::{
-    JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup, SyncResult,
+    JoinGroup, JoinResult, JoinedGeneration, LeavingMember, MemberInGeneration, SyncGroup,
+    SyncResult,
 };
 use super::context::{GroupContext, GroupShard};
 use super::description::GroupDescription;
@@ -36,7 +37,8 @@ use crate::coordinator::runtime::{OperationKey, PendingResponse};
 const SESSION: Duration = Duration::from_secs(10);
 const REBALANCE: Duration = Duration::from_mins(1);
 
-/// A partition of `__consumer_offsets` with the group `g`, in a cluster with the topics `t` and `u`.
+/// A partition of `__consumer_offsets` with the group `g`, in a cluster with the topics `t` and
+/// `u`.
 struct Groups {
     shard: ShardHarness<GroupShard>,
     /// New members are called m1, m2 and so on.
@@ -125,7 +127,8 @@ impl Groups {
         generation: i32,
         assignments: &[(&str, &'static str)],
     ) -> PendingResponse<SyncResult> {
-        let assignments = assignments.iter().map(|(id, to)| ((*id).to_owned(), (*to).into())).collect();
+        let assignments =
+            assignments.iter().map(|(id, to)| ((*id).to_owned(), (*to).into())).collect();
         self.sync_bytes(member_id, generation, assignments)
     }
 
@@ -150,7 +153,9 @@ impl Groups {
     fn heartbeat(&mut self, member_id: &str, generation: i32) -> Result<(), ErrorCode> {
         let member = member(member_id, generation);
         let key = OperationKey::Shared("g".to_owned());
-        response_of(self.shard.submit(key, move |context, to| membership::heartbeat(context, to, &member)))
+        response_of(
+            self.shard.submit(key, move |context, to| membership::heartbeat(context, to, &member)),
+        )
     }
 
     fn leave(&mut self, members: &[(&str, Option<&str>)]) -> Vec<Result<(), ErrorCode>> {
@@ -159,7 +164,8 @@ impl Groups {
             instance_id: instance.map(str::to_owned),
         };
         let leaving: Vec<_> = members.iter().map(leaving).collect();
-        let left = move |context: &mut GroupContext<'_>, to| membership::leave(context, to, "g", &leaving);
+        let left =
+            move |context: &mut GroupContext<'_>, to| membership::leave(context, to, "g", &leaving);
         response_of(self.shard.submit(key(), left)).unwrap()
     }
 
@@ -171,7 +177,9 @@ impl Groups {
     ) -> PendingResponse<()> {
         let offsets = vec![(topic.to_owned(), 0, offset)];
         let key = OperationKey::Shared(committer.group_id.clone());
-        self.shard.submit(key, move |context, to| committed::commit(context, to, &committer, offsets, None))
+        self.shard.submit(key, move |context, to| {
+            committed::commit(context, to, &committer, offsets, None)
+        })
     }
 
     /// Commits offset 7 of partition 0 of topic `t`.
@@ -182,18 +190,23 @@ impl Groups {
 
     fn offsets(&mut self, group_id: &'static str) -> GroupOffsets {
         let key = OperationKey::Shared(group_id.to_owned());
-        let fetch =
-            move |context: &mut GroupContext<'_>, to| committed::fetch(context, to, group_id, None, None);
+        let fetch = move |context: &mut GroupContext<'_>, to| {
+            committed::fetch(context, to, group_id, None, None)
+        };
         response_of(self.shard.submit(key, fetch)).unwrap().committed
     }
 
     fn delete(&mut self, group_id: &'static str) -> Result<(), ErrorCode> {
         let key = OperationKey::Exclusive(group_id.to_owned());
-        response_of(self.shard.submit(key, move |context, to| committed::delete_group(context, to, group_id)))
+        response_of(
+            self.shard
+                .submit(key, move |context, to| committed::delete_group(context, to, group_id)),
+        )
     }
 
     fn describe(&mut self) -> Option<GroupDescription> {
-        response_of(self.shard.submit(key(), |context, to| listing::describe(context, to, "g"))).unwrap()
+        response_of(self.shard.submit(key(), |context, to| listing::describe(context, to, "g")))
+            .unwrap()
     }
 
     fn state(&mut self) -> &'static str {
@@ -236,7 +249,13 @@ fn key() -> OperationKey {
 
 fn member(member_id: &str, generation: i32) -> MemberInGeneration {
     let (group_id, member_id) = ("g".to_owned(), member_id.to_owned());
-    MemberInGeneration { group_id, member_id, instance_id: None, generation, supports_member_epochs: true }
+    MemberInGeneration {
+        group_id,
+        member_id,
+        instance_id: None,
+        generation,
+        supports_member_epochs: true,
+    }
 }
 
 /// Returns the response; panics if there is none yet.

@@ -8,7 +8,12 @@ const RETENTION: Duration = Duration::from_hours(7 * 24);
 const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Commits for a consumer that assigns partitions to itself.
-fn commit_alone(groups: &mut Groups, group: &str, topic: &str, topic_id: u8) -> Result<(), ErrorCode> {
+fn commit_alone(
+    groups: &mut Groups,
+    group: &str,
+    topic: &str,
+    topic_id: u8,
+) -> Result<(), ErrorCode> {
     let alone = MemberInGeneration { group_id: group.to_owned(), ..member("", -1) };
     let offset = offset(topic_id, 7, groups.shard.now_ms);
     response_of(groups.commit(alone, topic, offset))
@@ -20,7 +25,11 @@ fn coordinator_31_members_and_standalone_consumers_can_commit() {
     assert_eq!(groups.commit_as("m1", 2), Ok(()));
     assert_eq!(groups.commit_as("m1", 1), Err(ErrorCode::ILLEGAL_GENERATION));
     assert_eq!(groups.commit_as("m9", 2), Err(ErrorCode::UNKNOWN_MEMBER_ID));
-    assert_eq!(groups.commit_as("", -1), Err(ErrorCode::UNKNOWN_MEMBER_ID), "the group has members");
+    assert_eq!(
+        groups.commit_as("", -1),
+        Err(ErrorCode::UNKNOWN_MEMBER_ID),
+        "the group has members"
+    );
     let _join = groups.join("m1");
     assert_eq!(groups.commit_as("m2", 2), Ok(()), "before it joins again");
     let _join = groups.join("m2");
@@ -30,7 +39,10 @@ fn coordinator_31_members_and_standalone_consumers_can_commit() {
     assert_eq!(commit_alone(&mut groups, "", "t", 1), Ok(()));
     let unknown = MemberInGeneration { group_id: "new".to_owned(), ..member("m1", 2) };
     let offset = offset(1, 7, 0);
-    assert_eq!(response_of(groups.commit(unknown, "t", offset)), Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    assert_eq!(
+        response_of(groups.commit(unknown, "t", offset)),
+        Err(ErrorCode::GROUP_ID_NOT_FOUND)
+    );
     let listed = groups.list();
     let expected = [("", "Empty"), ("g", "CompletingRebalance"), ("other", "Empty")];
     assert_eq!(listed, expected.map(|(id, state)| (id.to_owned(), state)));
@@ -95,7 +107,8 @@ fn commit_after_a_new_generation_waits_for_the_next_turn() {
     let (sync, synced) =
         ShardHarness::operation(key(), move |context, to| membership::sync(context, to, &sync));
     let (own, own_response) = commit(member("m1", 3));
-    let (other, other_response) = commit(MemberInGeneration { group_id: "h".to_owned(), ..member("", -1) });
+    let (other, other_response) =
+        commit(MemberInGeneration { group_id: "h".to_owned(), ..member("", -1) });
     assert_eq!(groups.shard.run(vec![sync, own, other]), 2);
     assert_eq!(response_of(synced).unwrap().assignment, "all");
     assert_eq!((response_of(own_response), response_of(other_response)), (Ok(()), Ok(())));
@@ -186,12 +199,16 @@ fn coordinator_37_offsets_in_use_are_not_deleted() {
     let delete = |groups: &mut Groups, group: &'static str| {
         let topics: TopicPartitions = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0, 3])];
         let key = OperationKey::Exclusive(group.to_owned());
-        let delete =
-            move |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, group, topics);
+        let delete = move |context: &mut GroupContext<'_>, to| {
+            committed::delete_offsets(context, to, group, topics)
+        };
         response_of(groups.shard.submit(key, delete))
     };
     let deleted = delete(&mut groups, "g").unwrap();
-    assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
+    assert_eq!(
+        (deleted["t"], deleted["u"]),
+        (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE)
+    );
     assert_eq!(groups.offsets("g").into_keys().collect::<Vec<_>>(), ["t"]);
     assert_eq!(delete(&mut groups, "h"), Err(ErrorCode::GROUP_ID_NOT_FOUND));
     groups.leave(&[("m1", None), ("m2", None)]);
@@ -205,9 +222,13 @@ fn coordinator_37_subscription_counts_before_sync_group() {
     assert_eq!(commit_alone(&mut groups, "g", "t", 1), Ok(()));
     assert_eq!(joined(&mut groups.join("")).generation, 1);
     let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
-    let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
+    let delete =
+        |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
     let deleted = response_of(groups.shard.submit(key(), delete)).unwrap();
-    assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
+    assert_eq!(
+        (deleted["t"], deleted["u"]),
+        (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE)
+    );
     assert_eq!(groups.offsets("g").len(), 1);
 }
 
@@ -218,9 +239,14 @@ fn coordinator_37_subscription_needs_only_version_0_fields() {
     let _join = groups.join_as("", |join| join.protocols[0].1 = labelled_1.clone());
     groups.sync("m1", 1, &[]);
     let topics = vec![("t".to_owned(), vec![0]), ("u".to_owned(), vec![0])];
-    let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
-    let deleted = response_of(groups.shard.submit(OperationKey::Exclusive("g".to_owned()), delete)).unwrap();
-    assert_eq!((deleted["t"], deleted["u"]), (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE));
+    let delete =
+        |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
+    let deleted =
+        response_of(groups.shard.submit(OperationKey::Exclusive("g".to_owned()), delete)).unwrap();
+    assert_eq!(
+        (deleted["t"], deleted["u"]),
+        (ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC, ErrorCode::NONE)
+    );
 }
 
 #[test]
@@ -230,7 +256,8 @@ fn coordinator_37_offsets_of_another_protocol_type_stay() {
     groups.sync("m1", 1, &[]);
     let key = OperationKey::Exclusive("g".to_owned());
     let topics = vec![("t".to_owned(), vec![0])];
-    let delete = |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
+    let delete =
+        |context: &mut GroupContext<'_>, to| committed::delete_offsets(context, to, "g", topics);
     assert_eq!(response_of(groups.shard.submit(key, delete)), Err(ErrorCode::NON_EMPTY_GROUP));
 }
 
@@ -244,7 +271,10 @@ fn coordinator_37_only_groups_without_members_are_deleted() {
     assert_eq!(groups.delete("g"), Ok(()));
     assert_eq!(groups.describe(), None);
     let last = groups.shard.records().into_iter().rev().take(2);
-    assert!(last.map(|record| record.value).all(|value| value.is_none()), "the offset, then the group");
+    assert!(
+        last.map(|record| record.value).all(|value| value.is_none()),
+        "the offset, then the group"
+    );
 }
 
 #[test]
@@ -263,7 +293,8 @@ fn coordinator_38_recreated_topic_starts_without_offsets() {
     assert_eq!(groups.state(), "Stable");
 }
 
-/// An offset that an earlier version wrote has no topic id; a topic that is created later must not get it.
+/// An offset that an earlier version wrote has no topic id; a topic that is created later must not
+/// get it.
 #[test]
 fn coordinator_38_offset_without_topic_id_gets_it() {
     let mut groups = Groups::new();

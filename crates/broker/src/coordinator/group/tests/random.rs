@@ -1,5 +1,6 @@
-//! Random requests, refused writes, stalled followers and changes of the coordinator. The harness compares the state with the
-//! log after every turn. This test checks that all members of a generation get the assignment of the same leader.
+//! Random requests, refused writes, stalled followers and changes of the coordinator. The harness
+//! compares the state with the log after every turn. This test checks that all members of a
+//! generation get the assignment of the same leader.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +60,8 @@ impl Client {
                     self.joining = None;
                     (self.id, self.generation) = (joined.member_id, joined.generation);
                     let assignor = Bytes::from(self.id.clone());
-                    let assign = |(id, ..): &(String, Option<String>, Bytes)| (id.clone(), assignor.clone());
+                    let assign =
+                        |(id, ..): &(String, Option<String>, Bytes)| (id.clone(), assignor.clone());
                     let assignments = joined.members.iter().map(assign).collect();
                     self.syncing = Some(groups.sync_bytes(&self.id, self.generation, assignments));
                 }
@@ -97,8 +99,9 @@ impl Client {
             4..=6 if !self.id.is_empty() => {
                 let id = self.id.clone();
                 let member = member(&id, self.generation);
-                let beat =
-                    move |context: &mut GroupContext<'_>, to| membership::heartbeat(context, to, &member);
+                let beat = move |context: &mut GroupContext<'_>, to| {
+                    membership::heartbeat(context, to, &member)
+                };
                 let key = OperationKey::Shared("g".to_owned());
                 match groups.shard.submit(key, beat).try_receive() {
                     Some(Err(ErrorCode::UNKNOWN_MEMBER_ID)) => *self = Self::default(),

@@ -1,5 +1,6 @@
-//! Members of both protocols join and leave, while answers are lost, writes are refused and coordinators change. No partition ever has
-//! two owners, and when the faults end each partition gets one.
+//! Members of both protocols join and leave, while answers are lost, writes are refused and
+//! coordinators change. No partition ever has two owners, and when the faults end each partition
+//! gets one.
 
 use super::super::consumer_protocol::decode_embedded;
 use super::consumer_requests::*;
@@ -37,9 +38,13 @@ struct MixedClient {
 
 impl MixedClient {
     fn new(random: &mut Random) -> Self {
-        let protocol = [Protocol::Consumer, Protocol::Eager, Protocol::Cooperative][random.below(3) as usize];
-        let id =
-            if protocol == Protocol::Consumer { random.below(u64::MAX).to_string() } else { String::new() };
+        let protocol =
+            [Protocol::Consumer, Protocol::Eager, Protocol::Cooperative][random.below(3) as usize];
+        let id = if protocol == Protocol::Consumer {
+            random.below(u64::MAX).to_string()
+        } else {
+            String::new()
+        };
         Self { protocol, id, epoch: 0, owned: Vec::new(), must_report: true, in_flight: None }
     }
 
@@ -67,9 +72,9 @@ impl MixedClient {
             (_, false) => {
                 let member = member(id, epoch);
                 InFlight::Heartbeat(
-                    groups
-                        .shard
-                        .submit(key(), move |context, to| membership::heartbeat(context, to, &member)),
+                    groups.shard.submit(key(), move |context, to| {
+                        membership::heartbeat(context, to, &member)
+                    }),
                 )
             }
         }
@@ -131,7 +136,9 @@ impl MixedClient {
             groups.submit_heartbeat(plain(&self.id, -1));
         } else {
             let leaving = [LeavingMember { member_id: self.id, instance_id: None }];
-            groups.shard.submit(key(), move |context, to| membership::leave(context, to, "g", &leaving));
+            groups
+                .shard
+                .submit(key(), move |context, to| membership::leave(context, to, "g", &leaving));
         }
     }
 }
@@ -144,16 +151,20 @@ fn assign_as_leader(joined: &JoinedGeneration) -> Vec<(String, Bytes)> {
     };
     let assignments = (0..).zip(&joined.members).map(|(first, (id, ..))| {
         let is_free = |partition: &i32| {
-            joined.members.iter().all(|(other, _, metadata)| other == id || !owns(metadata, *partition))
+            joined
+                .members
+                .iter()
+                .all(|(other, _, metadata)| other == id || !owns(metadata, *partition))
         };
-        let partitions: Vec<_> = (first..PARTITIONS).step_by(joined.members.len()).filter(is_free).collect();
+        let partitions: Vec<_> =
+            (first..PARTITIONS).step_by(joined.members.len()).filter(is_free).collect();
         (id.clone(), classic_assignment(&partitions))
     });
     assignments.collect()
 }
 
-/// Returns the partitions of all clients, sorted. A client that the coordinator has removed loses its partitions first, as a real one
-/// does at its session timeout.
+/// Returns the partitions of all clients, sorted. A client that the coordinator has removed loses
+/// its partitions first, as a real one does at its session timeout.
 fn owned_partitions(groups: &Groups, clients: &mut [MixedClient]) -> Vec<i32> {
     for client in clients.iter_mut().filter(|client| !client.owned.is_empty()) {
         let is_member = match groups.shard.state().consumer("g") {

@@ -1,4 +1,5 @@
-//! Tests that send group requests to a broker. They need a slow disk, or records that an earlier version wrote.
+//! Tests that send group requests to a broker. They need a slow disk, or records that an earlier
+//! version wrote.
 
 use std::cell::Cell;
 use std::io;
@@ -65,7 +66,13 @@ impl World for Machine {
 
     fn observe_replica(&self, _: i32, _: &ReplicaView, _: &LogReader) {}
 
-    fn observe_unknown_sequence(&self, _: &ReplicaView, _: &milena_protocol::records::BatchHeader, _: bool) {}
+    fn observe_unknown_sequence(
+        &self,
+        _: &ReplicaView,
+        _: &milena_protocol::records::BatchHeader,
+        _: bool,
+    ) {
+    }
 
     fn preempt(&self, _: i32) {}
 }
@@ -81,8 +88,11 @@ impl Requests {
             ..BrokerConfig::new("broker")
         };
         let data_dir = DataDir::lock(&config.file_system, &config.data_dir).unwrap();
-        let endpoint =
-            BrokerEndpoint { listener: DEFAULT_LISTENER.to_owned(), host: "localhost".to_owned(), port: 1 };
+        let endpoint = BrokerEndpoint {
+            listener: DEFAULT_LISTENER.to_owned(),
+            host: "localhost".to_owned(),
+            port: 1,
+        };
         let info = BrokerInfo { id: config.node_id, rack: None, endpoints: vec![endpoint] };
         let (gate, faults) = (TaskGate::new(Handle::current()), BrokerFaults::none(config.node_id));
         Self(KafkaApis::new(Arc::new(
@@ -137,7 +147,8 @@ fn create_topic(broker: i32) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() }
 }
 
-/// A batch with `OffsetCommitKey` version 1 and `OffsetCommitValue` version 3, which have the topic's name but not its id.
+/// A batch with `OffsetCommitKey` version 1 and `OffsetCommitValue` version 3, which have the
+/// topic's name but not its id.
 fn offset_without_topic_id(offset: i64) -> Bytes {
     let mut key = Encoder::new();
     key.i16(1);
@@ -151,7 +162,12 @@ fn offset_without_topic_id(offset: i64) -> Bytes {
     value.string("", false, "metadata").unwrap();
     value.i64(1_767_225_600_000);
     let mut batch = BatchBuilder::new(Vec::new());
-    batch.append(1_767_225_600_000, Some(&key.finish().concat()), Some(&value.finish().concat()), &[]);
+    batch.append(
+        1_767_225_600_000,
+        Some(&key.finish().concat()),
+        Some(&value.finish().concat()),
+        &[],
+    );
     batch.seal(Seal::default()).into()
 }
 
@@ -162,11 +178,15 @@ async fn coordinator_42_groups_are_refused_while_they_load() {
     let files = MemoryFileSystem::shared();
     let broker = Requests::to_broker_on(&files);
     assert_eq!(broker.call(7, &create_topic(1)).await.topics[0].error_code, ErrorCode::NONE);
-    let find = FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
+    let find =
+        FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
     assert_eq!(broker.call(6, &find).await.coordinators[0].error_code, ErrorCode::NONE);
     let partition = OffsetCommitRequestPartition { committed_offset: 7, ..Default::default() };
-    let topic =
-        OffsetCommitRequestTopic { name: "t".to_owned(), partitions: vec![partition], ..Default::default() };
+    let topic = OffsetCommitRequestTopic {
+        name: "t".to_owned(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     let commit = OffsetCommitRequest {
         group_id: "g".to_owned(),
         generation_id_or_member_epoch: -1,
@@ -182,19 +202,25 @@ async fn coordinator_42_groups_are_refused_while_they_load() {
     machine.next_delay.set(Duration::from_secs(1));
     let fetch = fetch_offset();
     for _ in 0..2 {
-        assert_eq!(broker.call(7, &fetch).await.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+        assert_eq!(
+            broker.call(7, &fetch).await.error_code,
+            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+        );
     }
     sleep(Duration::from_secs(2)).await;
     assert_eq!(fetched(&broker.call(7, &fetch).await), 7);
 }
 
-/// An earlier version wrote the offset. Then the topic is deleted and recreated while the group has no
-/// coordinator.
+/// An earlier version wrote the offset. Then the topic is deleted and recreated while the group has
+/// no coordinator.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
     let mut cluster = TestCluster::start([1, 2]).await;
     let mut client = cluster.connect(1, DEFAULT_LISTENER).await;
-    assert_eq!(client.call(7, &create_topic(1)).await.unwrap().topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(
+        client.call(7, &create_topic(1)).await.unwrap().topics[0].error_code,
+        ErrorCode::NONE
+    );
     cluster.create(OFFSETS_TOPIC, &[2]).await;
     {
         let replica_manager = &cluster.brokers[&2].context().replica_manager;
@@ -221,10 +247,16 @@ async fn coordinator_38_recreated_topic_ignores_offsets_without_id() {
     cluster.wait("an offset with the topic's id", has_written_again).await;
 
     drop(cluster.brokers.remove(&2));
-    let delete =
-        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 60_000, ..Default::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["t".to_owned()],
+        timeout_ms: 60_000,
+        ..Default::default()
+    };
     assert_eq!(client.call(5, &delete).await.unwrap().responses[0].error_code, ErrorCode::NONE);
-    assert_eq!(client.call(7, &create_topic(1)).await.unwrap().topics[0].error_code, ErrorCode::NONE);
+    assert_eq!(
+        client.call(7, &create_topic(1)).await.unwrap().topics[0].error_code,
+        ErrorCode::NONE
+    );
     cluster.start_broker(2).await;
     assert_eq!(offset_at_coordinator(&cluster).await, -1);
 }

@@ -115,11 +115,15 @@ fn share_19_assignment_is_even_and_moves_little() {
             let is_even = |counts: Vec<usize>| {
                 counts.iter().all(|a| *a > 0 && counts.iter().all(|b| a.abs_diff(*b) <= 1))
             };
-            let members_of = |number| next.iter().flatten().filter(|partition| partition.1 == number).count();
+            let members_of =
+                |number| next.iter().flatten().filter(|partition| partition.1 == number).count();
             assert!(is_even(next.iter().map(PartitionSet::len).collect()), "{next:?}");
             assert!(is_even((0..).take(partitions).map(members_of).collect()), "{next:?}");
-            let moved: usize =
-                targets.iter().zip(&next).map(|(before, after)| before.difference(after).count()).sum();
+            let moved: usize = targets
+                .iter()
+                .zip(&next)
+                .map(|(before, after)| before.difference(after).count())
+                .sum();
             assert!(moved <= partitions.div_ceil(next.len()), "{targets:?} to {next:?}");
             targets = next;
         }
@@ -150,7 +154,10 @@ fn share_51_only_new_partitions_of_a_known_topic_count_as_added() {
         groups.set_topic("t", 1, partitions);
         for succeeds in [false, true] {
             let change = groups.share_heartbeat("a", 0, Some("t")).1.unwrap();
-            assert_eq!(change.added.iter().map(|partition| partition.1).collect::<Vec<i32>>(), added);
+            assert_eq!(
+                change.added.iter().map(|partition| partition.1).collect::<Vec<i32>>(),
+                added
+            );
             groups.complete_change(succeeds.then_some(change));
         }
     }

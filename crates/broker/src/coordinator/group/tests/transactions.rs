@@ -15,19 +15,18 @@ impl Groups {
     ) -> Result<(), ErrorCode> {
         let offsets = vec![("t".to_owned(), 0, offset(1, value, self.shard.now_ms))];
         let write = Some(TransactionalWrite::Records(ProducerInstance::new(producer_id, 0), None));
-        response_of(
-            self.shard
-                .submit(key(), move |context, to| committed::commit(context, to, &committer, offsets, write)),
-        )
+        response_of(self.shard.submit(key(), move |context, to| {
+            committed::commit(context, to, &committer, offsets, write)
+        }))
     }
 
     fn end(&mut self, producer_id: i64, commit: bool) {
         let end = EndTransactionMarker { commit, coordinator_epoch: 0 };
-        let marker = TxnMarker { producer: ProducerInstance::new(producer_id, 0), end, bumps_epoch: false };
-        response_of(
-            self.shard
-                .submit(OperationKey::All, move |context, to| committed::write_marker(context, to, marker)),
-        )
+        let marker =
+            TxnMarker { producer: ProducerInstance::new(producer_id, 0), end, bumps_epoch: false };
+        response_of(self.shard.submit(OperationKey::All, move |context, to| {
+            committed::write_marker(context, to, marker)
+        }))
         .unwrap();
     }
 
@@ -37,7 +36,10 @@ impl Groups {
             self.shard.submit(key(), |context, to| committed::fetch(context, to, "g", None, None)),
         )
         .unwrap();
-        (found.committed.get("t").map(|partitions| partitions[&0].offset), found.unstable.is_empty())
+        (
+            found.committed.get("t").map(|partitions| partitions[&0].offset),
+            found.unstable.is_empty(),
+        )
     }
 }
 

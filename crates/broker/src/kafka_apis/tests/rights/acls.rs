@@ -20,7 +20,11 @@ async fn create(broker: &Broker, acls: &[AclBinding]) -> Vec<ErrorCode> {
     })
 }
 
-async fn delete(broker: &Broker, name: Option<&str>, pattern_type: PatternType) -> DeleteAclsFilterResult {
+async fn delete(
+    broker: &Broker,
+    name: Option<&str>,
+    pattern_type: PatternType,
+) -> DeleteAclsFilterResult {
     let filter = DeleteAclsFilter {
         resource_type_filter: ResourceType::Topic.code(),
         resource_name_filter: name.map(str::to_owned),
@@ -30,7 +34,10 @@ async fn delete(broker: &Broker, name: Option<&str>, pattern_type: PatternType) 
         operation: Any.code(),
         permission_type: AclPermission::Any.code(),
     };
-    call(broker, "admin", 3, &DeleteAclsRequest { filters: vec![filter] }).await.filter_results.remove(0)
+    call(broker, "admin", 3, &DeleteAclsRequest { filters: vec![filter] })
+        .await
+        .filter_results
+        .remove(0)
 }
 
 fn read(pattern: ResourcePattern) -> AclBinding {
@@ -75,8 +82,14 @@ async fn security_47_invalid_acl_does_not_affect_the_others() {
 async fn filter_deletes_the_acls_of_its_pattern_type() {
     let broker = start().await;
     let prefix = |name| read(ResourcePattern::topic(name).prefixed());
-    let acls =
-        [on_topic(Read, "*"), prefix("a"), on_topic(Read, "ab"), prefix("ab"), prefix("abc"), on_group(Read)];
+    let acls = [
+        on_topic(Read, "*"),
+        prefix("a"),
+        on_topic(Read, "ab"),
+        prefix("ab"),
+        prefix("abc"),
+        on_group(Read),
+    ];
     for (name, pattern_type, expected) in [
         (Some("ab"), PatternType::Literal, &["ab"][..]),
         (Some("ab"), PatternType::Any, &["ab", "ab"]),
@@ -94,9 +107,11 @@ async fn filter_deletes_the_acls_of_its_pattern_type() {
 #[tokio::test]
 async fn security_48_ten_thousand_acls_survive_a_kill() {
     let broker = start().await;
-    let mut acls: Vec<_> = (0..10_000).map(|number| on_topic(Read, &format!("t{number:04}"))).collect();
+    let mut acls: Vec<_> =
+        (0..10_000).map(|number| on_topic(Read, &format!("t{number:04}"))).collect();
     create(&broker, &acls).await;
-    // The first change has filled the log, so the ACLs are in a snapshot and the last change is in the log.
+    // The first change has filled the log, so the ACLs are in a snapshot and the last change is in
+    // the log.
     for _ in 0..2 {
         delete(&broker, Some(&acls.remove(0).pattern.name), PatternType::Literal).await;
     }
@@ -105,7 +120,8 @@ async fn security_48_ten_thousand_acls_survive_a_kill() {
 }
 
 async fn start_cluster() -> TestCluster {
-    let cluster = TestCluster::start_configured(MemoryFileSystem::shared(), 1..=3, enable_authorizer).await;
+    let cluster =
+        TestCluster::start_configured(MemoryFileSystem::shared(), 1..=3, enable_authorizer).await;
     for name in ["t", "secret"] {
         for broker in cluster.brokers.values() {
             while call(broker, "admin", 12, &metadata(&[name])).await.topics[0].error_code != OK {
@@ -121,7 +137,10 @@ async fn security_48_all_brokers_obey_when_the_response_comes() {
     let cluster = start_cluster().await;
     let expect = async |code| {
         for broker in cluster.brokers.values() {
-            assert_eq!(call(broker, "alice", 12, &metadata(&["t"])).await.topics[0].error_code, code);
+            assert_eq!(
+                call(broker, "alice", 12, &metadata(&["t"])).await.topics[0].error_code,
+                code
+            );
         }
     };
     for broker in cluster.brokers.values() {
@@ -135,10 +154,14 @@ async fn security_48_all_brokers_obey_when_the_response_comes() {
 #[tokio::test]
 async fn security_56_forwarded_request_has_the_clients_rights() {
     let cluster = start_cluster().await;
-    let broker = cluster.brokers.values().find(|broker| !broker.context().controller.is_active()).unwrap();
+    let broker =
+        cluster.brokers.values().find(|broker| !broker.context().controller.is_active()).unwrap();
     // The client has the first address, the forwarding broker the second one.
-    let acls =
-        [on_topic(All, "t").host("10.0.0.1"), on_topic(All, "*").host("127.0.0.1"), on_topic(Describe, "*")];
+    let acls = [
+        on_topic(All, "t").host("10.0.0.1"),
+        on_topic(All, "*").host("127.0.0.1"),
+        on_topic(Describe, "*"),
+    ];
     create(broker, &acls).await;
     let codes = loop {
         let altered = call(broker, "alice", 1, &set_retention(2, &["secret", "t"])).await.responses;
@@ -152,5 +175,8 @@ async fn security_56_forwarded_request_has_the_clients_rights() {
         ["secret", "t"].map(|name| broker.context().configs.load().topic_settings(name).len()),
         [0, 1]
     );
-    assert_eq!(call(broker, "alice", 12, &metadata(&["new"])).await.topics[0].error_code, TOPIC_DENIED);
+    assert_eq!(
+        call(broker, "alice", 12, &metadata(&["new"])).await.topics[0].error_code,
+        TOPIC_DENIED
+    );
 }

@@ -15,7 +15,9 @@ use std::sync::Arc;
 use milena_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use milena_protocol::messages::*;
 use milena_protocol::records::{BatchBuilder, Seal};
-use milena_protocol::{Decoder, ErrorCode, Message, Request, Uuid, decode_response_header, encode_request};
+use milena_protocol::{
+    Decoder, ErrorCode, Message, Request, Uuid, decode_response_header, encode_request,
+};
 use milena_security::acl::AclOperation::{self, *};
 use milena_security::acl::{AclBinding, ResourcePattern};
 use milena_storage::fs::MemoryFileSystem;
@@ -38,7 +40,8 @@ fn in_memory() -> BrokerConfig {
     BrokerConfig { file_system: MemoryFileSystem::shared(), ..BrokerConfig::new("data") }
 }
 
-/// Starts a broker with an authorizer, the topics `t` and `secret`, and offsets of the groups `g` and `hidden` for both.
+/// Starts a broker with an authorizer, the topics `t` and `secret`, and offsets of the groups `g`
+/// and `hidden` for both.
 async fn start() -> Broker {
     let mut config = BrokerConfig { offsets_topic_num_partitions: 1, ..in_memory() };
     enable_authorizer(&mut config);
@@ -47,7 +50,10 @@ async fn start() -> Broker {
     call(&broker, "admin", 12, &metadata(&["t", "secret", "__consumer_offsets"])).await;
     for group in ["g", "hidden"] {
         let commit = commit(&broker, group, &["t", "secret"]);
-        while call(&broker, "admin", 8, &commit).await.topics[0].partitions[0].error_code.is_retriable() {
+        while call(&broker, "admin", 8, &commit).await.topics[0].partitions[0]
+            .error_code
+            .is_retriable()
+        {
             tokio::task::yield_now().await;
         }
     }
@@ -62,14 +68,16 @@ async fn restart(broker: Broker) -> Broker {
 }
 
 async fn call<R: Request>(broker: &Broker, user: &str, version: i16, request: &R) -> R::Response {
-    let anonymous = ConnectionSession::anonymous(([10, 0, 0, 1], 1).into(), DEFAULT_LISTENER.into());
+    let anonymous =
+        ConnectionSession::anonymous(([10, 0, 0, 1], 1).into(), DEFAULT_LISTENER.into());
     let session = Arc::new(ConnectionSession { principal: Principal::user(user), ..anonymous });
     let frame = encode_request(request, version, 1, Some("test")).unwrap().to_bytes().slice(4..);
-    let frame = match KafkaApis::new(Arc::clone(broker.context())).handle(session, frame).await.unwrap() {
-        Reply::Now(frame) => frame.unwrap(),
-        Reply::Later(later) => later.await.unwrap().unwrap(),
-        Reply::InTurn(later) => later.await.unwrap().0,
-    };
+    let frame =
+        match KafkaApis::new(Arc::clone(broker.context())).handle(session, frame).await.unwrap() {
+            Reply::Now(frame) => frame.unwrap(),
+            Reply::Later(later) => later.await.unwrap().unwrap(),
+            Reply::InTurn(later) => later.await.unwrap().0,
+        };
     let mut decoder = Decoder::new(frame.to_bytes().slice(4..));
     decode_response_header(&mut decoder, R::API_KEY, version).unwrap();
     R::Response::decode(&mut decoder, version).unwrap()
@@ -148,8 +156,11 @@ fn commit(broker: &Broker, group: &str, topics: &[&str]) -> OffsetCommitRequest 
 }
 
 fn create_topic(name: &str, partitions: i32) -> CreateTopicsRequest {
-    let topic =
-        message!(CreatableTopic { name: name.into(), num_partitions: partitions, replication_factor: 1 });
+    let topic = message!(CreatableTopic {
+        name: name.into(),
+        num_partitions: partitions,
+        replication_factor: 1
+    });
     message!(CreateTopicsRequest { topics: vec![topic] })
 }
 
@@ -163,7 +174,8 @@ fn delete_topic(name: &str) -> DeleteTopicsRequest {
 }
 
 fn delete_offsets(topic: &str) -> OffsetDeleteRequest {
-    let topic = OffsetDeleteRequestTopic { name: topic.into(), partitions: vec![Default::default()] };
+    let topic =
+        OffsetDeleteRequestTopic { name: topic.into(), partitions: vec![Default::default()] };
     OffsetDeleteRequest { group_id: "g".into(), topics: vec![topic] }
 }
 

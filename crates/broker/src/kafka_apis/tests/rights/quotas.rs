@@ -1,4 +1,5 @@
-//! AlterClientQuotas, DescribeClientQuotas and throttling. The rates are so low that the duration of a test does not matter.
+//! AlterClientQuotas, DescribeClientQuotas and throttling. The rates are so low that the duration
+//! of a test does not matter.
 
 use std::time::Duration;
 
@@ -15,11 +16,15 @@ fn entry(entity: &str, key: &str, value: f64) -> EntryData {
         let mut words = part.split('=').map(str::to_owned);
         EntityData { entity_type: words.next().unwrap(), entity_name: words.next() }
     });
-    EntryData { entity: entity.collect(), ops: vec![OpData { key: key.into(), value, remove: false }] }
+    EntryData {
+        entity: entity.collect(),
+        ops: vec![OpData { key: key.into(), value, remove: false }],
+    }
 }
 
 async fn alter(broker: &Broker, entries: Vec<EntryData>, validate_only: bool) -> Vec<ErrorCode> {
-    let response = call(broker, "admin", 1, &AlterClientQuotasRequest { entries, validate_only }).await;
+    let response =
+        call(broker, "admin", 1, &AlterClientQuotasRequest { entries, validate_only }).await;
     each(&response.entries, |entry| entry.error_code)
 }
 
@@ -32,7 +37,8 @@ async fn start_with(entity: &str, key: &str, value: f64) -> Broker {
 }
 
 async fn describe(broker: &Broker, components: Vec<ComponentData>, strict: bool) -> Vec<f64> {
-    let response = call(broker, "admin", 1, &DescribeClientQuotasRequest { components, strict }).await;
+    let response =
+        call(broker, "admin", 1, &DescribeClientQuotasRequest { components, strict }).await;
     each(&response.entries.unwrap(), |entry| entry.values[0].value)
 }
 
@@ -41,13 +47,16 @@ const PRODUCE: &str = "producer_byte_rate";
 #[tokio::test]
 async fn security_52_invalid_quota_does_not_affect_the_others() {
     let broker = start_with("user=a", PRODUCE, 1.0).await;
-    let values = [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY].map(|value| entry("user", PRODUCE, value));
+    let values =
+        [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY].map(|value| entry("user", PRODUCE, value));
     let entities = ["", "group", "user=", "ip"].map(|entity| entry(entity, PRODUCE, 1.0));
     let addresses =
         ["user", "ip user", "ip=host"].map(|entity| entry(entity, "connection_creation_rate", 1.0));
-    for invalid in values.into_iter().chain(entities).chain(addresses).chain([entry("user", "no_such", 1.0)])
+    for invalid in
+        values.into_iter().chain(entities).chain(addresses).chain([entry("user", "no_such", 1.0)])
     {
-        let codes = alter(&broker, vec![invalid.clone(), entry("user=a", PRODUCE, 2.0)], false).await;
+        let codes =
+            alter(&broker, vec![invalid.clone(), entry("user=a", PRODUCE, 2.0)], false).await;
         assert_eq!(codes, [ErrorCode::INVALID_REQUEST, OK], "{invalid:?}");
     }
     assert_eq!(alter(&broker, vec![entry("user=a", PRODUCE, 3.0)], true).await, [OK]);
@@ -68,7 +77,11 @@ async fn filter_selects_saved_quotas_by_name_default_or_type() {
         (1, None, false, &[1.0]),
         (2, None, true, &[1.0, 2.0]),
     ] {
-        let user = ComponentData { entity_type: "user".into(), match_type, r#match: name.map(str::to_owned) };
+        let user = ComponentData {
+            entity_type: "user".into(),
+            match_type,
+            r#match: name.map(str::to_owned),
+        };
         assert_eq!(describe(&broker, vec![user], strict).await, expected);
     }
 }
@@ -88,11 +101,15 @@ async fn security_53_throttled_fetch_is_empty_and_loses_nothing() {
     call(&broker, "alice", 9, &produce(&broker, &["t"], 100_000)).await;
     let full = FetchRequest { session_epoch: 0, ..fetch(&broker, &["t"]) };
     let first = call(&broker, "alice", 12, &full).await;
-    let in_session = |epoch| message!(FetchRequest { session_id: first.session_id, session_epoch: epoch });
+    let in_session =
+        |epoch| message!(FetchRequest { session_id: first.session_id, session_epoch: epoch });
     for (request, session_id) in [(in_session(1), first.session_id), (full, 0)] {
         let response = call(&broker, "alice", 12, &request).await;
         assert!(response.throttle_time_ms > 0);
-        assert_eq!((response.error_code, response.session_id, response.responses), (OK, session_id, vec![]));
+        assert_eq!(
+            (response.error_code, response.session_id, response.responses),
+            (OK, session_id, vec![])
+        );
     }
     let mut removal = entry("client-id=test", "consumer_byte_rate", 0.0);
     removal.ops[0].remove = true;
@@ -114,8 +131,10 @@ async fn security_53_only_new_versions_fail_for_mutations() {
     assert!(first.topics[0].error_code == OK && first.throttle_time_ms > 1_000_000, "{first:?}");
     for (older, expected) in [(0, ErrorCode::THROTTLING_QUOTA_EXCEEDED), (1, OK)] {
         let codes = [
-            call(&broker, "alice", 6 - older, &create_topic("second", 1)).await.topics[0].error_code,
-            call(&broker, "alice", 3 - older, &create_partitions("t", 2)).await.results[0].error_code,
+            call(&broker, "alice", 6 - older, &create_topic("second", 1)).await.topics[0]
+                .error_code,
+            call(&broker, "alice", 3 - older, &create_partitions("t", 2)).await.results[0]
+                .error_code,
             call(&broker, "alice", 5 - older, &delete_topic("t")).await.responses[0].error_code,
         ];
         assert_eq!(codes, [expected; 3]);

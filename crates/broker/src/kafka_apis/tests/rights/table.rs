@@ -15,7 +15,9 @@ struct RightsTable {
 }
 
 fn everything() -> impl Iterator<Item = AclBinding> {
-    ResourceType::VALUES.iter().map(|of| AclBinding::allow("User:*", All, ResourcePattern::new(*of, "*")))
+    ResourceType::VALUES
+        .iter()
+        .map(|of| AclBinding::allow("User:*", All, ResourcePattern::new(*of, "*")))
 }
 
 impl RightsTable {
@@ -31,14 +33,21 @@ impl RightsTable {
         format!("version {version}: {:?}", call(&self.broker, "alice", version, request).await)
     }
 
-    /// Checks that the ACLs are enough for the request, and that no other right replaces one of them.
-    async fn needs<R: Request>(&mut self, versions: impl RangeBounds<i16>, request: R, acls: &[AclBinding]) {
+    /// Checks that the ACLs are enough for the request, and that no other right replaces one of
+    /// them.
+    async fn needs<R: Request>(
+        &mut self,
+        versions: impl RangeBounds<i16>,
+        request: R,
+        acls: &[AclBinding],
+    ) {
         for version in served::<R>().filter(|version| versions.contains(version)) {
             for acl in acls {
                 let mut denied = vec![acl.clone()];
                 denied.extend(alternative(acl));
-                let denied =
-                    denied.into_iter().map(|acl| AclBinding { permission: AclPermission::Deny, ..acl });
+                let denied = denied
+                    .into_iter()
+                    .map(|acl| AclBinding { permission: AclPermission::Deny, ..acl });
                 let response = self.ask(version, &request, everything().chain(denied)).await;
                 let error = format!("{}_AUTHORIZATION_FAILED", acl.pattern.resource_type);
                 assert!(response.contains(&error), "without {acl}, {response}");
@@ -84,9 +93,9 @@ fn alternative(acl: &AclBinding) -> Option<AclBinding> {
 
 #[tokio::test]
 async fn security_49_each_version_of_each_api_needs_its_rights() {
-    let all = APIS
-        .iter()
-        .flat_map(|row| (row.versions.min..=row.versions.max).map(|version| (row.api.name(), version)));
+    let all = APIS.iter().flat_map(|row| {
+        (row.versions.min..=row.versions.max).map(|version| (row.api.name(), version))
+    });
     let mut table = RightsTable { broker: start().await, unchecked: all.collect() };
     Box::pin(records(&mut table)).await;
     Box::pin(transactions(&mut table)).await;
@@ -99,7 +108,11 @@ async fn security_49_each_version_of_each_api_needs_its_rights() {
 }
 
 fn on_id(operation: AclOperation) -> AclBinding {
-    AclBinding::allow("User:alice", operation, ResourcePattern::new(ResourceType::TransactionalId, "x"))
+    AclBinding::allow(
+        "User:alice",
+        operation,
+        ResourcePattern::new(ResourceType::TransactionalId, "x"),
+    )
 }
 
 async fn transactions(table: &mut RightsTable) {
@@ -117,12 +130,20 @@ async fn transactions(table: &mut RightsTable) {
         .await;
     table.hides(ListTransactionsRequest::default(), "\"x\"", on_id(Describe)).await;
     table
-        .needs(.., DescribeTransactionsRequest { transactional_ids: vec!["x".into()] }, &[on_id(Describe)])
+        .needs(
+            ..,
+            DescribeTransactionsRequest { transactional_ids: vec!["x".into()] },
+            &[on_id(Describe)],
+        )
         .await;
-    table.needs(.., message!(EndTxnRequest { transactional_id: "x".into() }), &[on_id(Write)]).await;
+    table
+        .needs(.., message!(EndTxnRequest { transactional_id: "x".into() }), &[on_id(Write)])
+        .await;
 
-    let topics =
-        each(&["t", "secret"], |name| AddPartitionsToTxnTopic { name: (*name).into(), partitions: vec![0] });
+    let topics = each(&["t", "secret"], |name| AddPartitionsToTxnTopic {
+        name: (*name).into(),
+        partitions: vec![0],
+    });
     let add = message!(AddPartitionsToTxnRequest {
         v3_and_below_transactional_id: "x".into(),
         v3_and_below_topics: topics
@@ -156,12 +177,18 @@ async fn transactions(table: &mut RightsTable) {
     let markers = vec![message!(WritableTxnMarker { topics: vec![topic] })];
     let write = WriteTxnMarkersRequest { markers };
     for version in served::<WriteTxnMarkersRequest>() {
-        for (operation, is_allowed) in [(Alter, true), (ClusterAction, true), (AlterConfigs, false)] {
+        for (operation, is_allowed) in [(Alter, true), (ClusterAction, true), (AlterConfigs, false)]
+        {
             let response = table.ask(version, &write, [on_cluster(operation)]).await;
-            assert_eq!(response.contains("CLUSTER_AUTHORIZATION_FAILED"), !is_allowed, "{response}");
+            assert_eq!(
+                response.contains("CLUSTER_AUTHORIZATION_FAILED"),
+                !is_allowed,
+                "{response}"
+            );
         }
     }
-    let topic = describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] };
+    let topic =
+        describe_producers_request::TopicRequest { name: "t".into(), partition_indexes: vec![0] };
     table.needs(.., DescribeProducersRequest { topics: vec![topic] }, &[on_topic(Read, "t")]).await;
 }
 
@@ -172,36 +199,62 @@ async fn records(table: &mut RightsTable) {
     table.needs(.., transactional.clone(), &[on_topic(Write, "t")]).await;
     let mut batch = BatchBuilder::new(Vec::new());
     batch.append(0, None, None, &[]);
-    let seal =
-        Seal { producer_id: 1, producer_epoch: 0, base_sequence: 0, transactional: true, ..Seal::default() };
+    let seal = Seal {
+        producer_id: 1,
+        producer_epoch: 0,
+        base_sequence: 0,
+        transactional: true,
+        ..Seal::default()
+    };
     transactional.topic_data[0].partition_data[0].records = Some(batch.seal(seal).into());
     table.needs(.., transactional, &[on_id(Write), on_topic(Write, "t")]).await;
     table
-        .needs(.., message!(InitProducerIdRequest { transactional_id: None }), &[on_cluster(IdempotentWrite)])
+        .needs(
+            ..,
+            message!(InitProducerIdRequest { transactional_id: None }),
+            &[on_cluster(IdempotentWrite)],
+        )
         .await;
     table
-        .needs(1..4, message!(FindCoordinatorRequest { key: "x".into(), key_type: 1 }), &[on_id(Describe)])
+        .needs(
+            1..4,
+            message!(FindCoordinatorRequest { key: "x".into(), key_type: 1 }),
+            &[on_id(Describe)],
+        )
         .await;
 
     let fetch = fetch(&table.broker, &["t"]);
     table.needs(.., fetch.clone(), &[on_topic(Read, "t")]).await;
-    table.needs(..15, FetchRequest { replica_id: -2, ..fetch.clone() }, &[on_topic(Read, "t")]).await;
-    let of_follower = table.ask(12, &FetchRequest { replica_id: 2, ..fetch }, [on_topic(All, "t")]).await;
+    table
+        .needs(..15, FetchRequest { replica_id: -2, ..fetch.clone() }, &[on_topic(Read, "t")])
+        .await;
+    let of_follower =
+        table.ask(12, &FetchRequest { replica_id: 2, ..fetch }, [on_topic(All, "t")]).await;
     assert!(of_follower.contains("CLUSTER_AUTHORIZATION_FAILED"), "{of_follower}");
 
     let topic = ListOffsetsTopic { name: "t".into(), partitions: vec![Default::default()] };
-    table.needs(.., message!(ListOffsetsRequest { topics: vec![topic] }), &[on_topic(Describe, "t")]).await;
+    table
+        .needs(.., message!(ListOffsetsRequest { topics: vec![topic] }), &[on_topic(Describe, "t")])
+        .await;
     let topic = OffsetForLeaderTopic { topic: "t".into(), partitions: vec![Default::default()] };
     table
-        .needs(.., message!(OffsetForLeaderEpochRequest { topics: vec![topic] }), &[on_topic(Describe, "t")])
+        .needs(
+            ..,
+            message!(OffsetForLeaderEpochRequest { topics: vec![topic] }),
+            &[on_topic(Describe, "t")],
+        )
         .await;
     let topic = DeleteRecordsTopic { name: "t".into(), partitions: vec![Default::default()] };
-    table.needs(.., message!(DeleteRecordsRequest { topics: vec![topic] }), &[on_topic(Delete, "t")]).await;
+    table
+        .needs(.., message!(DeleteRecordsRequest { topics: vec![topic] }), &[on_topic(Delete, "t")])
+        .await;
 }
 
 async fn topics(table: &mut RightsTable) {
     table.needs(.., metadata(&["t"]), &[on_topic(Describe, "t")]).await;
-    table.needs(12..13, metadata(&["new"]), &[on_topic(Describe, "new"), on_topic(Create, "new")]).await;
+    table
+        .needs(12..13, metadata(&["new"]), &[on_topic(Describe, "new"), on_topic(Create, "new")])
+        .await;
     let topic = describe_topic_partitions_request::TopicRequest { name: "t".into() };
     table
         .needs(
@@ -210,7 +263,9 @@ async fn topics(table: &mut RightsTable) {
             &[on_topic(Describe, "t")],
         )
         .await;
-    table.hides(DescribeTopicPartitionsRequest::default(), "secret", on_topic(Describe, "secret")).await;
+    table
+        .hides(DescribeTopicPartitionsRequest::default(), "secret", on_topic(Describe, "secret"))
+        .await;
     table.needs(.., create_topic("t", 1), &[on_topic(Create, "t")]).await;
     table.needs(.., create_partitions("t", 2), &[on_topic(Alter, "t")]).await;
     let by_id = DeleteTopicState { name: None, topic_id: topic_id(&table.broker, "new") };
@@ -222,7 +277,8 @@ async fn topics(table: &mut RightsTable) {
         )
         .await;
     for version in served::<DeleteTopicsRequest>().filter(|version| *version < 6) {
-        // As in Kafka, a client that may describe a missing topic learns that it is missing, whatever else it may do.
+        // As in Kafka, a client that may describe a missing topic learns that it is missing,
+        // whatever else it may do.
         let name = format!("new-{version}");
         table.ask(7, &create_topic(&name, 1), everything()).await;
         table.needs(version..=version, delete_topic(&name), &[on_topic(Delete, &name)]).await;
@@ -252,14 +308,21 @@ async fn topics(table: &mut RightsTable) {
                 &[AclBinding { operation: AlterConfigs, ..acl.clone() }],
             )
             .await;
-        let resource =
-            DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys: None };
-        table.needs(.., message!(DescribeConfigsRequest { resources: vec![resource] }), &[acl]).await;
+        let resource = DescribeConfigsResource {
+            resource_type,
+            resource_name: name.into(),
+            configuration_keys: None,
+        };
+        table
+            .needs(.., message!(DescribeConfigsRequest { resources: vec![resource] }), &[acl])
+            .await;
     }
 }
 
 async fn offsets(table: &mut RightsTable) {
-    table.needs(.., commit(&table.broker, "g", &["t"]), &[on_group(Read), on_topic(Read, "t")]).await;
+    table
+        .needs(.., commit(&table.broker, "g", &["t"]), &[on_group(Read), on_topic(Read, "t")])
+        .await;
     table.needs(.., delete_offsets("t"), &[on_group(Delete), on_topic(Read, "t")]).await;
     let describe = [on_group(Describe), on_topic(Describe, "t")];
     let topic = OffsetFetchRequestTopic { name: "t".into(), partition_indexes: vec![0] };
@@ -275,7 +338,8 @@ async fn offsets(table: &mut RightsTable) {
         topic_id: topic_id(&table.broker, "t"),
         partition_indexes: vec![0],
     };
-    let group = message!(OffsetFetchRequestGroup { group_id: "g".into(), topics: Some(vec![topic]) });
+    let group =
+        message!(OffsetFetchRequestGroup { group_id: "g".into(), topics: Some(vec![topic]) });
     table.needs(8.., message!(OffsetFetchRequest { groups: vec![group] }), &describe).await;
 }
 
@@ -285,30 +349,46 @@ async fn groups(table: &mut RightsTable) {
     table.hides(ListGroupsRequest::default(), "hidden", on_cluster(Describe)).await;
     table.needs(..4, message!(FindCoordinatorRequest { key: "g".into() }), &describe).await;
     table
-        .needs(4.., message!(FindCoordinatorRequest { coordinator_keys: vec!["g".into()] }), &describe)
+        .needs(
+            4..,
+            message!(FindCoordinatorRequest { coordinator_keys: vec!["g".into()] }),
+            &describe,
+        )
         .await;
     table.needs(.., message!(DescribeGroupsRequest { groups: vec!["g".into()] }), &describe).await;
     table.needs(.., message!(JoinGroupRequest { group_id: "g".into() }), &read).await;
     table.needs(.., message!(SyncGroupRequest { group_id: "g".into() }), &read).await;
     table.needs(.., message!(HeartbeatRequest { group_id: "g".into() }), &read).await;
     table.needs(.., message!(LeaveGroupRequest { group_id: "g".into() }), &read).await;
-    table.needs(.., DeleteGroupsRequest { groups_names: vec!["g".into()] }, &[on_group(Delete)]).await;
+    table
+        .needs(.., DeleteGroupsRequest { groups_names: vec!["g".into()] }, &[on_group(Delete)])
+        .await;
     table.needs(.., join_consumer_group(&["t"]), &[on_group(Read), on_topic(Describe, "t")]).await;
     let description = message!(ConsumerGroupDescribeRequest { group_ids: vec!["g".into()] });
     table.needs(.., description, &[on_group(Describe), on_topic(Describe, "t")]).await;
 }
 
 async fn share_groups(table: &mut RightsTable) {
-    let on_queue = |operation| AclBinding::allow("User:alice", operation, ResourcePattern::group("q"));
+    let on_queue =
+        |operation| AclBinding::allow("User:alice", operation, ResourcePattern::group("q"));
     let (id, read) = (topic_id(&table.broker, "t"), [on_queue(Read), on_topic(Read, "t")]);
     let describe = [on_queue(Describe), on_topic(Describe, "t")];
-    let topic =
-        AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions: vec![Default::default()] };
-    table.needs(.., AlterShareGroupOffsetsRequest { group_id: "q".into(), topics: vec![topic] }, &read).await;
+    let topic = AlterShareGroupOffsetsRequestTopic {
+        topic_name: "t".into(),
+        partitions: vec![Default::default()],
+    };
+    table
+        .needs(
+            ..,
+            AlterShareGroupOffsetsRequest { group_id: "q".into(), topics: vec![topic] },
+            &read,
+        )
+        .await;
     let offsets = |topics| DescribeShareGroupOffsetsRequest {
         groups: vec![DescribeShareGroupOffsetsRequestGroup { group_id: "q".into(), topics }],
     };
-    let topic = DescribeShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions: vec![0] };
+    let topic =
+        DescribeShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions: vec![0] };
     table.needs(.., offsets(Some(vec![topic])), &describe).await;
     assert!(table.ask(1, &offsets(None), [on_queue(Describe)]).await.contains("topics: []"));
     let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: "t".into() }];
@@ -326,8 +406,11 @@ async fn share_groups(table: &mut RightsTable) {
         subscribed_topic_names: Some(vec!["t".into()])
     });
     table.needs(.., join, &[on_queue(Read), on_topic(Describe, "t")]).await;
-    table.needs(.., message!(ShareGroupDescribeRequest { group_ids: vec!["q".into()] }), &describe).await;
-    let topic = share_fetch_request::FetchTopic { topic_id: id, partitions: vec![Default::default()] };
+    table
+        .needs(.., message!(ShareGroupDescribeRequest { group_ids: vec!["q".into()] }), &describe)
+        .await;
+    let topic =
+        share_fetch_request::FetchTopic { topic_id: id, partitions: vec![Default::default()] };
     table
         .needs(
             ..,
@@ -340,8 +423,10 @@ async fn share_groups(table: &mut RightsTable) {
             &read,
         )
         .await;
-    let topic =
-        share_acknowledge_request::AcknowledgeTopic { topic_id: id, partitions: vec![Default::default()] };
+    let topic = share_acknowledge_request::AcknowledgeTopic {
+        topic_id: id,
+        partitions: vec![Default::default()],
+    };
     let acknowledge = message!(ShareAcknowledgeRequest {
         group_id: Some("q".into()),
         member_id: Some("n".into()),
@@ -350,7 +435,9 @@ async fn share_groups(table: &mut RightsTable) {
     });
     table.needs(.., acknowledge.clone(), &read[..1]).await;
     table.broker.context().shares.open_session(("q".into(), "n".into())).unwrap();
-    assert!(table.ask(2, &acknowledge, [on_queue(Read)]).await.contains("TOPIC_AUTHORIZATION_FAILED"));
+    assert!(
+        table.ask(2, &acknowledge, [on_queue(Read)]).await.contains("TOPIC_AUTHORIZATION_FAILED")
+    );
 
     table
         .needs(
@@ -359,11 +446,29 @@ async fn share_groups(table: &mut RightsTable) {
             &[on_cluster(ClusterAction)],
         )
         .await;
-    table.needs(.., state_request::<InitializeShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
-    table.needs(.., state_request::<ReadShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
-    table.needs(.., state_request::<WriteShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
-    table.needs(.., state_request::<DeleteShareGroupStateRequest>(), &[on_cluster(ClusterAction)]).await;
-    table.needs(.., state_request::<ReadShareGroupStateSummaryRequest>(), &[on_cluster(ClusterAction)]).await;
+    table
+        .needs(
+            ..,
+            state_request::<InitializeShareGroupStateRequest>(),
+            &[on_cluster(ClusterAction)],
+        )
+        .await;
+    table
+        .needs(.., state_request::<ReadShareGroupStateRequest>(), &[on_cluster(ClusterAction)])
+        .await;
+    table
+        .needs(.., state_request::<WriteShareGroupStateRequest>(), &[on_cluster(ClusterAction)])
+        .await;
+    table
+        .needs(.., state_request::<DeleteShareGroupStateRequest>(), &[on_cluster(ClusterAction)])
+        .await;
+    table
+        .needs(
+            ..,
+            state_request::<ReadShareGroupStateSummaryRequest>(),
+            &[on_cluster(ClusterAction)],
+        )
+        .await;
 }
 
 fn state_request<R: StateRequest>() -> R {
@@ -379,7 +484,9 @@ async fn cluster(table: &mut RightsTable) {
     table.needs(.., ListPartitionReassignmentsRequest::default(), &describe).await;
     table.needs(.., AlterPartitionReassignmentsRequest::default(), &alter).await;
     let topic = elect_leaders_request::TopicPartitions { topic: "t".into(), partitions: vec![0] };
-    table.needs(.., message!(ElectLeadersRequest { topic_partitions: Some(vec![topic]) }), &alter).await;
+    table
+        .needs(.., message!(ElectLeadersRequest { topic_partitions: Some(vec![topic]) }), &alter)
+        .await;
     let dir = AlterReplicaLogDir {
         path: "/".into(),
         topics: vec![AlterReplicaLogDirTopic { name: "t".into(), partitions: vec![0] }],
@@ -400,7 +507,11 @@ async fn cluster(table: &mut RightsTable) {
     table.needs(.., quotas, &[on_cluster(AlterConfigs)]).await;
     table.needs(.., DescribeUserScramCredentialsRequest::default(), &describe).await;
     table
-        .needs(.., message!(AlterUserScramCredentialsRequest { deletions: vec![Default::default()] }), &alter)
+        .needs(
+            ..,
+            message!(AlterUserScramCredentialsRequest { deletions: vec![Default::default()] }),
+            &alter,
+        )
         .await;
     table.needs(.., GetTelemetrySubscriptionsRequest::default(), &[]).await;
     table.needs(.., PushTelemetryRequest::default(), &[]).await;

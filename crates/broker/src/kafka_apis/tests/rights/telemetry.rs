@@ -9,7 +9,8 @@ use crate::configs::TelemetryReceiver;
 #[tokio::test]
 async fn admin_22_telemetry_is_announced_only_with_a_receiver() {
     for (telemetry_receiver, expected) in [(None, 0), (Some(TelemetryReceiver::new(drop)), 2)] {
-        let broker = Broker::start(BrokerConfig { telemetry_receiver, ..in_memory() }).await.unwrap();
+        let broker =
+            Broker::start(BrokerConfig { telemetry_receiver, ..in_memory() }).await.unwrap();
         let apis = call(&broker, "alice", 0, &ApiVersionsRequest::default()).await.api_keys;
         assert_eq!(apis.iter().filter(|api| [71, 72].contains(&api.api_key)).count(), expected);
     }
@@ -27,7 +28,8 @@ async fn admin_24_payload_is_limited_before_and_after_inflating() {
         (Compression::Zstd, 1001, too_large),
         (Compression::None, 1001, too_large),
     ] {
-        let subscription = call(&broker, "alice", 0, &GetTelemetrySubscriptionsRequest::default()).await;
+        let subscription =
+            call(&broker, "alice", 0, &GetTelemetrySubscriptionsRequest::default()).await;
         let mut payload = Vec::new();
         compress(codec, None, &vec![0; bytes], &mut payload).unwrap();
         let push = PushTelemetryRequest {
@@ -37,6 +39,10 @@ async fn admin_24_payload_is_limited_before_and_after_inflating() {
             compression_type: codec.id() as i8,
             metrics: payload.into(),
         };
-        assert_eq!(call(&broker, "alice", 0, &push).await.error_code, expected, "{codec}, {bytes} bytes");
+        assert_eq!(
+            call(&broker, "alice", 0, &push).await.error_code,
+            expected,
+            "{codec}, {bytes} bytes"
+        );
     }
 }

@@ -26,8 +26,9 @@ async fn security_49_allowed_topics_of_a_request_are_served() {
 async fn security_49_denied_requests_change_nothing() {
     let broker = start().await;
     set_acls(&broker, [on_topic(Describe, "*"), on_group(All)]);
-    let state =
-        async || (broker.context().registry.cluster_state(), call(&broker, "admin", 7, &all_offsets()).await);
+    let state = async || {
+        (broker.context().registry.cluster_state(), call(&broker, "admin", 7, &all_offsets()).await)
+    };
     let before = state().await;
     let mut commit = commit(&broker, "g", &["t"]);
     commit.topics[0].partitions[0].committed_offset = 7;
@@ -46,7 +47,8 @@ async fn security_49_denied_requests_change_nothing() {
 async fn security_49_lists_leave_out_hidden_topics() {
     let broker = start().await;
     set_acls(&broker, [on_topic(Read, "t"), on_group(Read)]);
-    let listed = call(&broker, "alice", 12, &message!(MetadataRequest { topics: None })).await.topics;
+    let listed =
+        call(&broker, "alice", 12, &message!(MetadataRequest { topics: None })).await.topics;
     assert_eq!(each(&listed, |topic| topic.name.clone().unwrap()), ["t"]);
     assert_eq!(
         each(&call(&broker, "alice", 7, &all_offsets()).await.topics, |topic| topic.name.clone()),
@@ -77,8 +79,9 @@ async fn security_49_hidden_and_missing_topics_look_the_same() {
 async fn security_49_topic_id_does_not_reveal_the_name() {
     let broker = start().await;
     let topic_id = topic_id(&broker, "secret");
-    let metadata =
-        message!(MetadataRequest { topics: Some(vec![MetadataRequestTopic { name: None, topic_id }]) });
+    let metadata = message!(MetadataRequest {
+        topics: Some(vec![MetadataRequestTopic { name: None, topic_id }])
+    });
     let delete = message!(DeleteTopicsRequest {
         topics: vec![DeleteTopicState { name: None, topic_id }],
         timeout_ms: 60_000
@@ -173,10 +176,13 @@ async fn security_50_authorized_operations_are_a_bit_set() {
             include_topic_authorized_operations: is_requested,
             ..metadata(&["t", "secret"])
         };
-        let group =
-            DescribeGroupsRequest { groups: vec!["g".into()], include_authorized_operations: is_requested };
-        let cluster =
-            message!(DescribeClusterRequest { include_cluster_authorized_operations: is_requested });
+        let group = DescribeGroupsRequest {
+            groups: vec!["g".into()],
+            include_authorized_operations: is_requested,
+        };
+        let cluster = message!(DescribeClusterRequest {
+            include_cluster_authorized_operations: is_requested
+        });
         let mut operations = each(&call(&broker, "alice", 12, &topics).await.topics, |topic| {
             topic.topic_authorized_operations
         });

@@ -32,7 +32,11 @@ impl FollowerLogs for Logs {
         self.ends.get(&partition.name).copied().ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     }
 
-    fn append(&mut self, partition: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode> {
+    fn append(
+        &mut self,
+        partition: &FollowedPartition,
+        append: FollowerAppend,
+    ) -> Result<(), ErrorCode> {
         let bytes = append.records.len();
         self.ends.get_mut(&partition.name).unwrap().end_offset += bytes as i64;
         self.done.push(format!(
@@ -46,7 +50,11 @@ impl FollowerLogs for Logs {
         self.is_over_quota
     }
 
-    fn truncate(&mut self, partition: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {
+    fn truncate(
+        &mut self,
+        partition: &FollowedPartition,
+        end: &EpochEndOffset,
+    ) -> Result<(), ErrorCode> {
         self.done.push(format!(
             "{} epoch {}: {} ends at {}",
             partition.name, partition.leader_epoch, end.epoch, end.end_offset
@@ -55,7 +63,8 @@ impl FollowerLogs for Logs {
     }
 
     fn truncate_to(&mut self, partition: &FollowedPartition, offset: i64) -> Result<(), ErrorCode> {
-        self.done.push(format!("{} epoch {}: cut at {offset}", partition.name, partition.leader_epoch));
+        self.done
+            .push(format!("{} epoch {}: cut at {offset}", partition.name, partition.leader_epoch));
         self.ends.get_mut(&partition.name).unwrap().end_offset = offset;
         Ok(())
     }
@@ -65,7 +74,10 @@ impl FollowerLogs for Logs {
         partition: &FollowedPartition,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        self.done.push(format!("{} epoch {}: restart at {offset}", partition.name, partition.leader_epoch));
+        self.done.push(format!(
+            "{} epoch {}: restart at {offset}",
+            partition.name, partition.leader_epoch
+        ));
         *self.ends.get_mut(&partition.name).unwrap() =
             LogEnd { start_offset: offset, end_offset: offset, ..LogEnd::default() };
         Ok(())
@@ -80,8 +92,13 @@ fn following(partitions: i32) -> (ReplicaFetcher, Logs) {
     let mut fetcher = ReplicaFetcher::new(FetcherConfig::new(2, 40));
     let mut logs = Logs::default();
     for partition in 0..partitions {
-        fetcher.add_partition(FollowedPartition { name: name(partition), topic_id: TOPIC, leader_epoch: 3 });
-        let end = LogEnd { start_offset: 0, end_offset: 10, last_epoch: Some(2), high_watermark: 8 };
+        fetcher.add_partition(FollowedPartition {
+            name: name(partition),
+            topic_id: TOPIC,
+            leader_epoch: 3,
+        });
+        let end =
+            LogEnd { start_offset: 0, end_offset: 10, last_epoch: Some(2), high_watermark: 8 };
         logs.ends.insert(name(partition), end);
     }
     (fetcher, logs)
@@ -94,7 +111,11 @@ fn fetch(fetcher: &mut ReplicaFetcher, logs: &mut Logs, now: Duration) -> FetchR
     }
 }
 
-fn list_offsets(fetcher: &mut ReplicaFetcher, logs: &mut Logs, now: Duration) -> ListOffsetsRequest {
+fn list_offsets(
+    fetcher: &mut ReplicaFetcher,
+    logs: &mut Logs,
+    now: Duration,
+) -> ListOffsetsRequest {
     match fetcher.poll_request(logs, now) {
         Some(FetcherRequest::ListOffsets(request)) => request,
         other => panic!("{other:?}"),
@@ -108,7 +129,13 @@ fn respond(partitions: Vec<PartitionData>) -> FetchResponse {
 
 fn data(partition_index: i32, records: &'static [u8]) -> PartitionData {
     let records = Some(Bytes::from_static(records));
-    PartitionData { partition_index, high_watermark: 9, log_start_offset: 0, records, ..Default::default() }
+    PartitionData {
+        partition_index,
+        high_watermark: 9,
+        log_start_offset: 0,
+        records,
+        ..Default::default()
+    }
 }
 
 fn failed(partition_index: i32, error_code: ErrorCode) -> PartitionData {
@@ -140,8 +167,11 @@ fn replication_23_fetch_has_follower_id_epochs_and_log_end() {
     );
     // The order rotates.
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
-    let asked: Vec<_> =
-        request.topics[0].partitions.iter().map(|asked| (asked.partition, asked.fetch_offset)).collect();
+    let asked: Vec<_> = request.topics[0]
+        .partitions
+        .iter()
+        .map(|asked| (asked.partition, asked.fetch_offset))
+        .collect();
     assert_eq!(asked, [(1, 10), (0, 13)]);
 }
 
@@ -163,12 +193,15 @@ fn response_for_an_old_epoch_or_log_end_is_ignored() {
     fetcher.add_partition(FollowedPartition { name: name(0), topic_id: TOPIC, leader_epoch: 4 });
     logs.ends.get_mut(&name(1)).unwrap().end_offset = 5;
     fetcher.remove_partition(&name(2));
-    let response = respond(vec![data(0, b"abc"), data(1, b"abc"), data(2, b"abc"), data(9, b"abc")]);
+    let response =
+        respond(vec![data(0, b"abc"), data(1, b"abc"), data(2, b"abc"), data(9, b"abc")]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     assert_eq!(logs.done, Vec::<String>::new());
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
-    let epochs =
-        request.topics[0].partitions.iter().map(|asked| (asked.partition, asked.current_leader_epoch));
+    let epochs = request.topics[0]
+        .partitions
+        .iter()
+        .map(|asked| (asked.partition, asked.current_leader_epoch));
     assert_eq!(epochs.collect::<BTreeMap<_, _>>(), BTreeMap::from([(0, 4), (1, 3)]));
 }
 
@@ -179,14 +212,18 @@ fn failed_partition_backs_off_alone() {
     let response = respond(vec![failed(0, ErrorCode::UNKNOWN_LEADER_EPOCH), data(1, b"a")]);
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
-    assert_eq!(request.topics[0].partitions.iter().map(|asked| asked.partition).collect::<Vec<_>>(), [1]);
+    assert_eq!(
+        request.topics[0].partitions.iter().map(|asked| asked.partition).collect::<Vec<_>>(),
+        [1]
+    );
     // A lost connection starts a backoff for all requested partitions.
     fetcher.handle_disconnect(Duration::ZERO);
     assert_eq!(fetcher.poll_request(&mut logs, Duration::ZERO), None);
     assert_eq!(fetcher.next_timeout(), Some(BACKOFF));
     assert_eq!(fetch(&mut fetcher, &mut logs, BACKOFF).topics[0].partitions.len(), 2);
     // So does an error of the whole response, with twice the backoff.
-    let response = FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
+    let response =
+        FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
     fetcher.handle_fetch_response(response, &mut logs, BACKOFF);
     assert_eq!(fetcher.next_timeout(), Some(BACKOFF * 3));
     let mut now = BACKOFF;
@@ -207,7 +244,9 @@ fn failed_partition_backs_off_alone() {
 
 #[test]
 fn replication_28_records_that_the_leader_cannot_compare_go() {
-    for (is_confirmed, high_watermark, restarts) in [(false, 8, true), (true, 8, false), (false, 10, false)] {
+    for (is_confirmed, high_watermark, restarts) in
+        [(false, 8, true), (true, 8, false), (false, 10, false)]
+    {
         let (mut fetcher, mut logs) = following(1);
         logs.ends.get_mut(&name(0)).unwrap().high_watermark = high_watermark;
         for log_start_offset in is_confirmed.then_some(0).into_iter().chain([10]) {
@@ -215,7 +254,12 @@ fn replication_28_records_that_the_leader_cannot_compare_go() {
             let response = respond(vec![PartitionData { log_start_offset, ..data(0, b"") }]);
             fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
         }
-        assert_eq!(logs.done.iter().any(|done| done.ends_with("restart at 10")), restarts, "{:?}", logs.done);
+        assert_eq!(
+            logs.done.iter().any(|done| done.ends_with("restart at 10")),
+            restarts,
+            "{:?}",
+            logs.done
+        );
     }
 }
 
@@ -235,7 +279,10 @@ fn follower_behind_the_leaders_start_restarts_there() {
     assert_eq!(request.topics[0].partitions[0].timestamp, -2);
     fetcher.handle_list_offsets_response(offset(0, 60), &mut logs, Duration::ZERO);
     assert_eq!(logs.done, ["t-0 epoch 3: restart at 60"]);
-    assert_eq!(fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset, 60);
+    assert_eq!(
+        fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset,
+        60
+    );
 }
 
 #[test]
@@ -250,12 +297,16 @@ fn follower_ahead_of_the_leaders_end_truncates_there() {
     list_offsets(&mut fetcher, &mut logs, Duration::ZERO);
     fetcher.handle_list_offsets_response(offset(0, 4), &mut logs, Duration::ZERO);
     assert_eq!(logs.done, ["t-0 epoch 3: cut at 4"]);
-    assert_eq!(fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset, 4);
+    assert_eq!(
+        fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset,
+        4
+    );
 }
 
 /// The partitions that a request adds to the session, and those that it removes.
 fn named(request: &FetchRequest) -> (Vec<i32>, Vec<i32>) {
-    let named = request.topics.iter().flat_map(|topic| &topic.partitions).map(|asked| asked.partition);
+    let named =
+        request.topics.iter().flat_map(|topic| &topic.partitions).map(|asked| asked.partition);
     let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| &topic.partitions);
     (named.collect(), forgotten.copied().collect())
 }
@@ -283,7 +334,8 @@ fn session_request_names_only_changed_partitions() {
     assert_eq!((epoch(&request), named(&request)), ((9, 3), (vec![1], vec![])));
 
     // The leader has evicted the session.
-    let response = FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
+    let response =
+        FetchResponse { error_code: ErrorCode::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
     fetcher.handle_fetch_response(response, &mut logs, BACKOFF);
     let request = fetch(&mut fetcher, &mut logs, BACKOFF);
     assert_eq!((request.session_epoch, named(&request).0.len()), (0, 3));
@@ -306,7 +358,10 @@ fn follower_at_an_end_of_the_leaders_log_keeps_its_records() {
         assert_eq!((request.replica_id, request.topics[0].partitions[0].timestamp), (2, timestamp));
         fetcher.handle_list_offsets_response(offset(0, 10), &mut logs, Duration::ZERO);
     }
-    assert_eq!(fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset, 10);
+    assert_eq!(
+        fetch(&mut fetcher, &mut logs, Duration::ZERO).topics[0].partitions[0].fetch_offset,
+        10
+    );
     assert_eq!(logs.done, [""; 0]);
 }
 
@@ -314,7 +369,8 @@ fn follower_at_an_end_of_the_leaders_log_keeps_its_records() {
 fn list_offsets_names_each_topic_once() {
     let (mut fetcher, mut logs) = following(2);
     fetch(&mut fetcher, &mut logs, Duration::ZERO);
-    let response = respond([0, 1].map(|partition| failed(partition, ErrorCode::OFFSET_OUT_OF_RANGE)).into());
+    let response =
+        respond([0, 1].map(|partition| failed(partition, ErrorCode::OFFSET_OUT_OF_RANGE)).into());
     fetcher.handle_fetch_response(response, &mut logs, Duration::ZERO);
     let request = list_offsets(&mut fetcher, &mut logs, Duration::ZERO);
     assert_eq!(request.topics.iter().map(|topic| topic.partitions.len()).collect::<Vec<_>>(), [2]);
@@ -323,7 +379,10 @@ fn list_offsets_names_each_topic_once() {
 #[test]
 fn fetch_has_the_limits_of_the_settings() {
     let (mut fetcher, mut logs) = following(1);
-    logs.ends.insert(name(0), LogEnd { start_offset: 4, end_offset: 4, last_epoch: None, high_watermark: 4 });
+    logs.ends.insert(
+        name(0),
+        LogEnd { start_offset: 4, end_offset: 4, last_epoch: None, high_watermark: 4 },
+    );
     let request = fetch(&mut fetcher, &mut logs, Duration::ZERO);
     assert_eq!((request.max_wait_ms, request.min_bytes, request.max_bytes), (500, 1, 10 << 20));
     let asked = &request.topics[0].partitions[0];
@@ -354,7 +413,11 @@ fn failed_request_backs_off_all_its_partitions() {
     for error_code in [ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode::FETCH_SESSION_ID_NOT_FOUND] {
         let (mut fetcher, mut logs) = following(2);
         fetch(&mut fetcher, &mut logs, BACKOFF);
-        fetcher.handle_fetch_response(FetchResponse { error_code, ..Default::default() }, &mut logs, BACKOFF);
+        fetcher.handle_fetch_response(
+            FetchResponse { error_code, ..Default::default() },
+            &mut logs,
+            BACKOFF,
+        );
         assert_eq!(
             (fetcher.poll_request(&mut logs, BACKOFF), fetcher.next_timeout()),
             (None, Some(2 * BACKOFF))

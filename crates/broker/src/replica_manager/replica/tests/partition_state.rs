@@ -13,7 +13,13 @@ fn at(ms: u64) -> Duration {
 }
 
 fn roles(leader: i32, leader_epoch: i32, isr: &[i32]) -> Roles {
-    Roles { leader, leader_epoch, partition_epoch: leader_epoch, isr: isr.to_vec(), replicas: vec![1, 2, 3] }
+    Roles {
+        leader,
+        leader_epoch,
+        partition_epoch: leader_epoch,
+        isr: isr.to_vec(),
+        replicas: vec![1, 2, 3],
+    }
 }
 
 /// The state of broker 1, leader of epoch 1 from offset `end` on.
@@ -24,7 +30,9 @@ fn leader(isr: &[i32], end: i64) -> ReplicationState {
 }
 
 fn fetch(state: &mut ReplicationState, replica: i32, offset: i64, now: Duration) -> Changes {
-    state.update_follower_fetch_state(FollowerFetch { replica, broker_epoch: 7, offset }, now).unwrap()
+    state
+        .update_follower_fetch_state(FollowerFetch { replica, broker_epoch: 7, offset }, now)
+        .unwrap()
 }
 
 fn altered(request: &AlterPartition) -> AlterPartitionResult {
@@ -81,9 +89,15 @@ fn replication_23_fetch_with_an_old_broker_epoch_is_rejected() {
         Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     );
     assert!(state.update_follower_fetch_state(fetch(2, 7), at(1)).is_ok());
-    assert_eq!(state.update_follower_fetch_state(fetch(2, 6), at(2)), Err(ErrorCode::STALE_BROKER_EPOCH));
+    assert_eq!(
+        state.update_follower_fetch_state(fetch(2, 6), at(2)),
+        Err(ErrorCode::STALE_BROKER_EPOCH)
+    );
     let _changes = state.update_roles(roles(2, 2, &[1, 2]), 0, at(3)).unwrap();
-    assert_eq!(state.update_follower_fetch_state(fetch(2, 7), at(4)), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    assert_eq!(
+        state.update_follower_fetch_state(fetch(2, 7), at(4)),
+        Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
+    );
 }
 
 #[test]
@@ -115,7 +129,8 @@ fn replication_24_leader_alone_in_the_isr_waits_for_no_follower() {
 fn replication_24_high_watermark_waits_for_a_current_follower() {
     let mut state = leader(&[1], 0);
     let _changes = state.record_leader_append(10, at(1));
-    // At each fetch, the follower has the records of its previous fetch. Without the wait, it would never reach the high watermark.
+    // At each fetch, the follower has the records of its previous fetch. Without the wait, it would
+    // never reach the high watermark.
     assert_eq!(fetch(&mut state, 2, 0, at(2)).alter_partition, None);
     let _changes = state.record_leader_append(20, at(3));
     assert_eq!(fetch(&mut state, 2, 10, at(4)).alter_partition, None);
@@ -135,7 +150,10 @@ fn replication_24_high_watermark_waits_for_a_pending_isr_member() {
     let _changes = state.handle_alter_partition_response(&request, lost, LAG * 3);
     assert_eq!(state.maybe_shrink_isr(LAG * 3).high_watermark, None);
     let refused = AlterPartitionResult::Failed(ErrorCode::INELIGIBLE_REPLICA);
-    assert_eq!(state.handle_alter_partition_response(&request, refused, LAG * 3).high_watermark, Some(4));
+    assert_eq!(
+        state.handle_alter_partition_response(&request, refused, LAG * 3).high_watermark,
+        Some(4)
+    );
 }
 
 #[test]
@@ -146,7 +164,8 @@ fn replication_24_dead_follower_outside_the_isr_is_ignored() {
     assert_eq!(fetch(&mut state, 3, 11, at(2)), Changes::default());
     let _changes = state.record_leader_append(14, at(3));
     assert_eq!(fetch(&mut state, 2, 14, at(4)).high_watermark, Some(14));
-    // Broker 3 has the records of its previous fetch, so it is about to join, and new records wait for it.
+    // Broker 3 has the records of its previous fetch, so it is about to join, and new records wait
+    // for it.
     assert_eq!(fetch(&mut state, 3, 12, at(5)), Changes::default());
     let _changes = state.record_leader_append(16, at(6));
     assert_eq!(fetch(&mut state, 2, 16, at(7)).high_watermark, None);
@@ -184,7 +203,8 @@ fn replication_25_only_a_lagging_replica_leaves_the_isr() {
     assert_eq!(request.isr, [(1, -1), (2, 7)]);
     // Until the controller responds, broker 3 still counts.
     assert_eq!((state.high_watermark(), state.maximal_isr_len()), (2, 3));
-    let changes = state.handle_alter_partition_response(&request, altered(&request), LAG + at(10_001));
+    let changes =
+        state.handle_alter_partition_response(&request, altered(&request), LAG + at(10_001));
     assert_eq!((changes.high_watermark, state.isr().len()), (Some(5), 2));
     assert_eq!(state.maybe_shrink_isr(LAG * 10).alter_partition, None);
 }
@@ -197,7 +217,11 @@ fn replication_25_replica_one_fetch_behind_stays_in_the_isr() {
         end += 10;
         let _changes = state.record_leader_append(end, at(second * 1000));
         let _changes = fetch(&mut state, 2, end - 10, at(second * 1000 + 1));
-        assert_eq!(state.maybe_shrink_isr(at(second * 1000 + 2)).alter_partition, None, "after {second} s");
+        assert_eq!(
+            state.maybe_shrink_isr(at(second * 1000 + 2)).alter_partition,
+            None,
+            "after {second} s"
+        );
     }
 }
 
@@ -245,11 +269,20 @@ fn isr_change_is_retried_until_the_controller_decides() {
         let request = fetch(&mut state, 3, 0, at(1)).alter_partition.unwrap();
         (state, request)
     };
-    for code in [ErrorCode::NOT_CONTROLLER, ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_SERVER_ERROR] {
+    for code in
+        [ErrorCode::NOT_CONTROLLER, ErrorCode::REQUEST_TIMED_OUT, ErrorCode::UNKNOWN_SERVER_ERROR]
+    {
         let (mut state, request) = ask();
-        let again =
-            state.handle_alter_partition_response(&request, AlterPartitionResult::Failed(code), at(2));
-        assert_eq!((again.alter_partition.as_ref(), state.maximal_isr_len()), (Some(&request), 3), "{code}");
+        let again = state.handle_alter_partition_response(
+            &request,
+            AlterPartitionResult::Failed(code),
+            at(2),
+        );
+        assert_eq!(
+            (again.alter_partition.as_ref(), state.maximal_isr_len()),
+            (Some(&request), 3),
+            "{code}"
+        );
     }
     // The change may have been made: the next LeaderAndIsr shows it.
     let (mut state, request) = ask();
@@ -275,7 +308,8 @@ fn replication_25_fetch_session_keeps_idle_followers_in_the_isr() {
             state.set_follower_idle(replica, &session);
             session
         });
-        // Broker 3 stops fetching. Broker 2 continues, but in one of two cases without this partition.
+        // Broker 3 stops fetching. Broker 2 continues, but in one of two cases without this
+        // partition.
         sessions.iter().for_each(|session| session.set(at(2)));
         if left {
             state.end_follower_session(2);
@@ -285,14 +319,20 @@ fn replication_25_fetch_session_keeps_idle_followers_in_the_isr() {
         let _changes = state.record_leader_append(11, at(hour + 1));
         let request = state.maybe_shrink_isr(at(hour + 2)).alter_partition.unwrap();
         let kept: Vec<i32> = request.isr.iter().map(|(id, _)| *id).collect();
-        assert_eq!(kept, [1, 2, 3].into_iter().filter(|id| !removed.contains(id)).collect::<Vec<_>>());
+        assert_eq!(
+            kept,
+            [1, 2, 3].into_iter().filter(|id| !removed.contains(id)).collect::<Vec<_>>()
+        );
     }
 }
 
 #[test]
 fn low_watermark_is_the_smallest_start_of_the_live_replicas() {
     let mut state = leader(&[1, 2, 3], 10);
-    assert_eq!([5, 5, 6].map(|start| state.update_follower_log_start(2, start)), [true, false, true]);
+    assert_eq!(
+        [5, 5, 6].map(|start| state.update_follower_log_start(2, start)),
+        [true, false, true]
+    );
     assert!(!state.update_follower_log_start(9, 5), "not a replica");
     assert_eq!(state.low_watermark(7, |_| true), -1, "replica 3 has not fetched");
     assert_eq!([7, 4].map(|own| state.low_watermark(own, |id| id != 3)), [6, 4]);
@@ -301,7 +341,9 @@ fn low_watermark_is_the_smallest_start_of_the_live_replicas() {
 #[test]
 fn takeover_offset_stays_only_if_no_epoch_was_missed() {
     let mut state = leader(&[1, 2], 10);
-    for (leader, epoch, end, takeover) in [(1, 2, 11, 10), (1, 4, 12, 12), (2, 5, 13, 12), (1, 6, 14, 14)] {
+    for (leader, epoch, end, takeover) in
+        [(1, 2, 11, 10), (1, 4, 12, 12), (2, 5, 13, 12), (1, 6, 14, 14)]
+    {
         let _changes = state.update_roles(roles(leader, epoch, &[1, 2]), end, at(0));
         assert_eq!(state.takeover_offset(), takeover, "epoch {epoch}");
     }
@@ -327,7 +369,8 @@ fn isr_of_another_epoch_is_not_applied() {
     for (leader_epoch, partition_epoch, size) in [(1, 1, 3), (2, 2, 2), (1, 0, 2)] {
         let mut state = leader(&[1, 2], 10);
         let request = fetch(&mut state, 3, 10, at(1)).alter_partition.unwrap();
-        let result = AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr: vec![1, 2, 3] };
+        let result =
+            AlterPartitionResult::Altered { leader_epoch, partition_epoch, isr: vec![1, 2, 3] };
         let _changes = state.handle_alter_partition_response(&request, result, at(2));
         assert_eq!(state.isr().len(), size, "{leader_epoch}, {partition_epoch}");
     }

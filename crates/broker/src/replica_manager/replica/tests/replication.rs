@@ -23,7 +23,8 @@ use rand::{RngExt, SeedableRng};
 
 use crate::cluster_state::ClusterState;
 use crate::control_plane::controller::{
-    ControlBody, ControllerConfig, ControllerEngine, CreateTopic, Effect, ElectionKind, IsrChange, RequestId,
+    ControlBody, ControllerConfig, ControllerEngine, CreateTopic, Effect, ElectionKind, IsrChange,
+    RequestId,
 };
 use crate::control_plane::registry::RegisteredBroker;
 use crate::metadata_cache::BrokerInfo;
@@ -48,7 +49,8 @@ struct Local {
 
 impl Local {
     fn open(fs: &SharedFileSystem, id: i32, high_watermark: i64) -> Self {
-        let log = Log::open(fs.clone(), Path::new("data"), name(), LogOptions::default(), NOW_MS).unwrap();
+        let log = Log::open(fs.clone(), Path::new("data"), name(), LogOptions::default(), NOW_MS)
+            .unwrap();
         Self { state: ReplicationState::new(id, LAG, log.log_end_offset(), high_watermark), log }
     }
 
@@ -61,7 +63,8 @@ impl Local {
     }
 
     fn update_roles(&mut self, roles: &Roles, now: Duration) {
-        let Some(_changes) = self.state.update_roles(roles.clone(), self.log.log_end_offset(), now) else {
+        let Some(_changes) = self.state.update_roles(roles.clone(), self.log.log_end_offset(), now)
+        else {
             return;
         };
         if self.state.role() == Role::Leader {
@@ -73,7 +76,10 @@ impl Local {
     fn serve_fetch(&mut self, request: &FetchRequest, now: Duration) -> (PartitionData, Changes) {
         let asked = &request.topics[0].partitions[0];
         let refused = |error_code| {
-            (PartitionData { error_code, high_watermark: -1, ..Default::default() }, Changes::default())
+            (
+                PartitionData { error_code, high_watermark: -1, ..Default::default() },
+                Changes::default(),
+            )
         };
         let epoch = self.state.roles().leader_epoch;
         if asked.current_leader_epoch < epoch {
@@ -91,15 +97,21 @@ impl Local {
             log_start_offset: self.log.log_start_offset(),
             ..Default::default()
         };
-        let diverging =
-            divergence(&self.log.leader_epochs(), end, asked.last_fetched_epoch, asked.fetch_offset);
+        let diverging = divergence(
+            &self.log.leader_epochs(),
+            end,
+            asked.last_fetched_epoch,
+            asked.fetch_offset,
+        );
         if let Some(diverging_epoch) = diverging {
             data.diverging_epoch = diverging_epoch;
             return (data, Changes::default());
         }
         match self.log.reader().read(asked.fetch_offset, 200, end, true) {
             Ok(read) => data.records = Some(read.records),
-            Err(StorageError::OffsetOutOfRange { .. }) => return refused(ErrorCode::OFFSET_OUT_OF_RANGE),
+            Err(StorageError::OffsetOutOfRange { .. }) => {
+                return refused(ErrorCode::OFFSET_OUT_OF_RANGE);
+            }
             Err(error) => panic!("{error}"),
         }
         let fetch = FollowerFetch {
@@ -148,14 +160,23 @@ impl FollowerLogs for Local {
         })
     }
 
-    fn append(&mut self, followed: &FollowedPartition, append: FollowerAppend) -> Result<(), ErrorCode> {
+    fn append(
+        &mut self,
+        followed: &FollowedPartition,
+        append: FollowerAppend,
+    ) -> Result<(), ErrorCode> {
         self.check_epoch(followed.leader_epoch)?;
         self.log.append_as_follower(append.records, NOW_MS).unwrap();
-        let _changes = self.state.record_follower_append(self.log.log_end_offset(), append.high_watermark);
+        let _changes =
+            self.state.record_follower_append(self.log.log_end_offset(), append.high_watermark);
         Ok(())
     }
 
-    fn truncate(&mut self, name: &FollowedPartition, end: &EpochEndOffset) -> Result<(), ErrorCode> {
+    fn truncate(
+        &mut self,
+        name: &FollowedPartition,
+        end: &EpochEndOffset,
+    ) -> Result<(), ErrorCode> {
         let offset = truncation_offset(&self.log.leader_epochs(), self.log.log_end_offset(), end);
         self.truncate_to(name, offset)
     }
@@ -334,7 +355,11 @@ impl Cluster {
     }
 
     fn live(&self) -> Vec<i32> {
-        self.brokers.values().filter(|broker| broker.local.is_some()).map(|broker| broker.id).collect()
+        self.brokers
+            .values()
+            .filter(|broker| broker.local.is_some())
+            .map(|broker| broker.id)
+            .collect()
     }
 
     fn local(&mut self, id: i32) -> Option<&mut Local> {
@@ -371,7 +396,8 @@ impl Cluster {
         }
         local.update_roles(roles, now);
         broker.alter_partition = None;
-        let followed = FollowedPartition { name: name(), topic_id: TOPIC, leader_epoch: roles.leader_epoch };
+        let followed =
+            FollowedPartition { name: name(), topic_id: TOPIC, leader_epoch: roles.leader_epoch };
         match local.state.role() {
             Role::Follower(leader) if leader >= 0 => match &mut broker.fetcher {
                 Some((source, fetcher)) if *source == leader => fetcher.add_partition(followed),
@@ -400,8 +426,8 @@ impl Cluster {
     fn elect(&mut self, leader: Option<i32>) {
         if self.controller.is_some() {
             let named = Some(vec![("t".to_owned(), 0)]);
-            let _responses =
-                self.decide_with(|engine| engine.handle_elect_leaders(ElectionKind::Preferred, named));
+            let _responses = self
+                .decide_with(|engine| engine.handle_elect_leaders(ElectionKind::Preferred, named));
             return;
         }
         let live = self.live();
@@ -463,7 +489,10 @@ impl Cluster {
         batch.append(NOW_MS, None, Some(&payload), &[]);
         let leader_epoch = local.state.roles().leader_epoch;
         let records = batch.seal(Seal::default()).into();
-        let info = local.log.append_as_leader(records, leader_epoch, AppendOrigin::Client, NOW_MS).unwrap();
+        let info = local
+            .log
+            .append_as_leader(records, leader_epoch, AppendOrigin::Client, NOW_MS)
+            .unwrap();
         let changes = local.state.record_leader_append(local.log.log_end_offset(), now);
         self.note_changes(id, changes);
         self.waiting.push(Waiting { broker: id, leader_epoch, offset: info.last_offset, payload });
@@ -495,13 +524,17 @@ impl Cluster {
         }
     }
 
-    /// Delivers a follower's request to its leader, and the response. Each may be lost with probability `loss`.
+    /// Delivers a follower's request to its leader, and the response. Each may be lost with
+    /// probability `loss`.
     fn exchange(&mut self, id: i32, loss: f64) {
         let now = self.now;
         let broker = self.brokers.get_mut(&id).unwrap();
-        let (Some(request), Some((leader, _))) = (broker.request.take(), &broker.fetcher) else { return };
+        let (Some(request), Some((leader, _))) = (broker.request.take(), &broker.fetcher) else {
+            return;
+        };
         let leader = *leader;
-        let (lose_request, lose_response) = (self.rng.random_bool(loss), self.rng.random_bool(loss));
+        let (lose_request, lose_response) =
+            (self.rng.random_bool(loss), self.rng.random_bool(loss));
         let outcome = match self.local(leader).filter(|_| !lose_request) {
             None => None,
             Some(local) => match &request {
@@ -516,12 +549,17 @@ impl Cluster {
             },
         };
         let broker = self.brokers.get_mut(&id).unwrap();
-        let (Some(local), Some((_, fetcher))) = (&mut broker.local, &mut broker.fetcher) else { return };
+        let (Some(local), Some((_, fetcher))) = (&mut broker.local, &mut broker.fetcher) else {
+            return;
+        };
         match outcome.filter(|_| !lose_response) {
             None => fetcher.handle_disconnect(now),
             Some(LeaderResponse::Fetch(data)) => {
-                let topic =
-                    FetchableTopicResponse { topic_id: TOPIC, partitions: vec![data], ..Default::default() };
+                let topic = FetchableTopicResponse {
+                    topic_id: TOPIC,
+                    partitions: vec![data],
+                    ..Default::default()
+                };
                 let response = FetchResponse { responses: vec![topic], ..Default::default() };
                 fetcher.handle_fetch_response(response, local, now);
             }
@@ -531,10 +569,14 @@ impl Cluster {
         }
     }
 
-    /// Delivers a leader's AlterPartition to the controller, and the response. Each may be lost with probability `loss`.
+    /// Delivers a leader's AlterPartition to the controller, and the response. Each may be lost
+    /// with probability `loss`.
     fn alter_partition(&mut self, id: i32, loss: f64) {
-        let Some(request) = self.brokers.get_mut(&id).unwrap().alter_partition.take() else { return };
-        let (lose_request, lose_response) = (self.rng.random_bool(loss), self.rng.random_bool(loss));
+        let Some(request) = self.brokers.get_mut(&id).unwrap().alter_partition.take() else {
+            return;
+        };
+        let (lose_request, lose_response) =
+            (self.rng.random_bool(loss), self.rng.random_bool(loss));
         let mut result = AlterPartitionResult::Failed(ErrorCode::REQUEST_TIMED_OUT);
         if !lose_request {
             result = self.decide(id, &request);
@@ -558,8 +600,8 @@ impl Cluster {
                 isr: request.isr.clone(),
             };
             let broker_epoch = self.brokers[&id].broker_epoch;
-            let response =
-                self.decide_with(|engine| engine.handle_alter_partition(id, broker_epoch, &[change]));
+            let response = self
+                .decide_with(|engine| engine.handle_alter_partition(id, broker_epoch, &[change]));
             return match response.map(|mut responses| responses.remove(0)) {
                 Ok(Ok(state)) => AlterPartitionResult::Altered {
                     leader_epoch: state.leader_epoch,
@@ -602,8 +644,11 @@ impl Cluster {
         let id = self.some_broker();
         match self.rng.random_range(0..1000) {
             0..4 => self.kill(id),
-            // The controller gets registry changes with a delay. After a quick restart it sees only the new broker epoch.
-            _ if self.controller.is_some() && self.rng.random_bool(0.03) => self.report_live_brokers(),
+            // The controller gets registry changes with a delay. After a quick restart it sees only
+            // the new broker epoch.
+            _ if self.controller.is_some() && self.rng.random_bool(0.03) => {
+                self.report_live_brokers()
+            }
             4..20 => self.restart(id),
             20..28 => self.elect(Some(id)),
             28..32 => self.now += LAG,
@@ -651,8 +696,11 @@ impl Cluster {
     fn is_whole(&self) -> bool {
         let ends: BTreeSet<i64> =
             self.brokers.values().map(|b| b.local.as_ref().unwrap().log.log_end_offset()).collect();
-        let marks: BTreeSet<i64> =
-            self.brokers.values().map(|b| b.local.as_ref().unwrap().state.high_watermark()).collect();
+        let marks: BTreeSet<i64> = self
+            .brokers
+            .values()
+            .map(|b| b.local.as_ref().unwrap().state.high_watermark())
+            .collect();
         ends.len() == 1 && marks == ends && self.roles.isr.len() == IDS.len()
     }
 
@@ -673,7 +721,8 @@ impl Cluster {
 
     /// Checks that the logs of any two replicas are equal below both high watermarks.
     fn check_logs(&self) {
-        let locals: Vec<&Local> = self.brokers.values().filter_map(|broker| broker.local.as_ref()).collect();
+        let locals: Vec<&Local> =
+            self.brokers.values().filter_map(|broker| broker.local.as_ref()).collect();
         for (index, one) in locals.iter().enumerate() {
             for other in &locals[index + 1..] {
                 let end = one.state.high_watermark().min(other.state.high_watermark());
@@ -685,7 +734,8 @@ impl Cluster {
     fn check_acknowledged(&self) {
         for (offset, payload) in &self.acknowledged {
             for broker in self.brokers.values() {
-                let read = broker.local.as_ref().unwrap().log.reader().read(*offset, 1, i64::MAX, true);
+                let read =
+                    broker.local.as_ref().unwrap().log.reader().read(*offset, 1, i64::MAX, true);
                 let batch = read.unwrap().records;
                 assert!(
                     batch.windows(payload.len()).any(|window| window == payload),
@@ -763,13 +813,17 @@ fn replication_28_logs_become_equal_after_unclean_elections() {
             cluster.check_leaders();
         }
         cluster.heal();
-        let logs: BTreeSet<Bytes> =
-            cluster.brokers.values().map(|broker| broker.local.as_ref().unwrap().read_to(i64::MAX)).collect();
+        let logs: BTreeSet<Bytes> = cluster
+            .brokers
+            .values()
+            .map(|broker| broker.local.as_ref().unwrap().read_to(i64::MAX))
+            .collect();
         assert_eq!(logs.len(), 1, "seed {seed}");
     }
 }
 
-/// Broker 2 has two records of epoch 1 that no other broker has. The new leader, broker 1, has one record of epoch 2 at the same offsets.
+/// Broker 2 has two records of epoch 1 that no other broker has. The new leader, broker 1, has one
+/// record of epoch 2 at the same offsets.
 fn diverged() -> Cluster {
     let mut cluster = Cluster::new(1);
     cluster.roles.leader_epoch = 1;
@@ -795,13 +849,17 @@ fn replication_28_truncation_follows_epochs_not_high_watermark() {
     cluster.exchange(2, 0.0);
     assert_eq!(cluster.local(2).unwrap().log.log_end_offset(), 0);
     cluster.heal();
-    assert_eq!(cluster.local(1).unwrap().read_to(i64::MAX), cluster.local(2).unwrap().read_to(i64::MAX));
+    assert_eq!(
+        cluster.local(1).unwrap().read_to(i64::MAX),
+        cluster.local(2).unwrap().read_to(i64::MAX)
+    );
 }
 
 #[test]
 fn replication_28_records_of_an_unknown_epoch_are_truncated() {
     let mut cluster = diverged();
-    // Broker 3 becomes leader with an empty log: all its epochs are older than that of broker 2's records.
+    // Broker 3 becomes leader with an empty log: all its epochs are older than that of broker 2's
+    // records.
     cluster.elect(Some(3));
     cluster.deliver_roles(3);
     cluster.deliver_roles(2);
@@ -816,13 +874,15 @@ fn replication_28_records_of_an_unknown_epoch_are_truncated() {
 fn replication_28_follower_drops_an_epoch_without_records() {
     let mut cluster = Cluster::new(1);
     cluster.produce(1);
-    // Broker 2 leads for a moment without writing. Then broker 1 leads again, with a record that broker 2 never had.
+    // Broker 2 leads for a moment without writing. Then broker 1 leads again, with a record that
+    // broker 2 never had.
     cluster.elect(Some(2));
     cluster.deliver_roles(2);
     cluster.elect(Some(1));
     cluster.heal();
-    let epochs =
-        |cluster: &mut Cluster, id| cluster.local(id).unwrap().log.leader_epochs().entries().to_vec();
+    let epochs = |cluster: &mut Cluster, id| {
+        cluster.local(id).unwrap().log.leader_epochs().entries().to_vec()
+    };
     let of_leader: Vec<_> =
         epochs(&mut cluster, 1).into_iter().filter(|entry| entry.start_offset < 1).collect();
     assert_eq!(epochs(&mut cluster, 2), of_leader);

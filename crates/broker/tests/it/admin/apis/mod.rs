@@ -37,8 +37,10 @@ fn describe(resources: &[(i8, &str)]) -> DescribeConfigsRequest {
 }
 
 fn replace((resource_type, resource): (i8, &str), name: &str, value: &str) -> AlterConfigsRequest {
-    let configs =
-        vec![alter_configs_request::AlterableConfig { name: name.into(), value: Some(value.into()) }];
+    let configs = vec![alter_configs_request::AlterableConfig {
+        name: name.into(),
+        value: Some(value.into()),
+    }];
     let resource = alter_configs_request::AlterConfigsResource {
         resource_type,
         resource_name: resource.into(),
@@ -62,7 +64,9 @@ async fn admin_45_secret_settings_have_no_value() {
     );
     let configs = client.call(4, &describe(&[(BROKER, "1")])).await.results.remove(0).configs;
     assert!(
-        configs.iter().any(|entry| entry.name == name && entry.is_sensitive && entry.synonyms.len() == 2)
+        configs
+            .iter()
+            .any(|entry| entry.name == name && entry.is_sensitive && entry.synonyms.len() == 2)
     );
     assert!(!format!("{configs:?}").contains("hunter2"));
 }
@@ -97,7 +101,10 @@ async fn admin_31_only_the_metadata_log_has_a_quorum() {
         for (topic, code) in
             [("__cluster_metadata", ErrorCode::NONE), ("t", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]
         {
-            assert_eq!(client.call(version, &quorum(topic)).await.topics[0].partitions[0].error_code, code);
+            assert_eq!(
+                client.call(version, &quorum(topic)).await.topics[0].partitions[0].error_code,
+                code
+            );
         }
     }
 }
@@ -108,7 +115,11 @@ async fn admin_34_alter_configs_removes_the_other_settings() {
     client.call(0, &replace((TOPIC, "t"), "retention.ms", "1000")).await;
     let configs = client.call(4, &describe(&[(TOPIC, "t")])).await.results.remove(0).configs;
     assert!(
-        configs.iter().filter(|entry| entry.config_source == 1).map(|entry| &entry.name).eq(["retention.ms"])
+        configs
+            .iter()
+            .filter(|entry| entry.config_source == 1)
+            .map(|entry| &entry.name)
+            .eq(["retention.ms"])
     );
 }
 
@@ -116,8 +127,10 @@ async fn admin_34_alter_configs_removes_the_other_settings() {
 async fn admin_40_all_apis_of_clients_are_announced() {
     let (_broker, mut client) = start(&[]).await;
     let announced = client.call(0, &ApiVersionsRequest::default()).await.api_keys;
-    for key in
-        (0..=3).chain(8..=51).chain(74..=81).chain([55, 57, 60, 61, 64, 65, 66, 68, 69, 90, 91, 92, 94])
+    for key in (0..=3)
+        .chain(8..=51)
+        .chain(74..=81)
+        .chain([55, 57, 60, 61, 64, 65, 66, 68, 69, 90, 91, 92, 94])
     {
         let api = ApiKey::from_i16(key).unwrap();
         let newest = announced.iter().find(|one| one.api_key == key).map(|one| one.max_version);
@@ -131,7 +144,8 @@ async fn admin_40_first_version_lists_only_client_metrics() {
     let (_broker, mut client) = start(&[]).await;
     client.call(2, &replace((16, "m"), "metrics", "*")).await;
     for (version, names) in [(0, vec!["m"]), (1, vec!["t", "1", "1", "m"])] {
-        let listed = client.call(version, &ListConfigResourcesRequest::default()).await.config_resources;
+        let listed =
+            client.call(version, &ListConfigResourcesRequest::default()).await.config_resources;
         assert!(listed.iter().map(|resource| &resource.resource_name).eq(names), "{listed:?}");
     }
 }
@@ -140,7 +154,13 @@ async fn admin_40_first_version_lists_only_client_metrics() {
 async fn admin_40_page_of_partitions_has_at_least_one() {
     let (_broker, mut client) = start(&[]).await;
     let page = client
-        .call(0, &DescribeTopicPartitionsRequest { response_partition_limit: -1, ..Default::default() })
+        .call(
+            0,
+            &DescribeTopicPartitionsRequest { response_partition_limit: -1, ..Default::default() },
+        )
         .await;
-    assert_eq!((page.topics[0].partitions.len(), page.next_cursor.unwrap().partition_index), (1, 1));
+    assert_eq!(
+        (page.topics[0].partitions.len(), page.next_cursor.unwrap().partition_index),
+        (1, 1)
+    );
 }

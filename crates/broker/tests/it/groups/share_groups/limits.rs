@@ -71,7 +71,9 @@ async fn fetch_waits_for_min_bytes() {
 async fn partitions_take_turns_and_share_max_records() {
     let queue = Queue::start(1, &[]).await;
     let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
-    queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;
+    queue
+        .call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false })
+        .await;
     queue.alter_partition(1, 0).await;
     let mut member = queue.member("a").await;
     let second = share_fetch_request::FetchPartition { partition_index: 1, ..Default::default() };
@@ -88,7 +90,10 @@ async fn partitions_take_turns_and_share_max_records() {
         member.send_fetch().await;
         let response = member.receive().await;
         let partitions = response.responses[0].partitions.iter().map(|data| data.partition_index);
-        assert_eq!((partitions.collect(), acquired(&response)), (vec![partition], vec![(offsets, 1)]));
+        assert_eq!(
+            (partitions.collect(), acquired(&response)),
+            (vec![partition], vec![(offsets, 1)])
+        );
     }
 }
 

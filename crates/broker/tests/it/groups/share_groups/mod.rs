@@ -22,7 +22,9 @@ const REJECT: i8 = 3;
 async fn share_51_added_partition_starts_at_its_first_record() {
     let queue = Queue::start(1, &[]).await;
     let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
-    queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;
+    queue
+        .call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false })
+        .await;
     queue.call("t", 9, produce_request("t", 1, sealed(&["x"; 4], Seal::default()), -1)).await;
     let offsets = eventually(async || {
         let join = ShareGroupHeartbeatRequest {
@@ -33,11 +35,14 @@ async fn share_51_added_partition_starts_at_its_first_record() {
             subscribed_topic_names: Some(vec!["t".into()]),
         };
         queue.call(OFFSETS, 1, join).await;
-        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
+        let groups =
+            vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
         let response = queue.call(OFFSETS, 1, DescribeShareGroupOffsetsRequest { groups }).await;
         let mut partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
         let added = partitions.find(|partition| partition.partition_index == 1);
-        added.map(|partition| (partition.start_offset, partition.lag)).ok_or("not initialized".to_owned())
+        added
+            .map(|partition| (partition.start_offset, partition.lag))
+            .ok_or("not initialized".to_owned())
     })
     .await;
     assert_eq!(offsets, (0, 4));
@@ -47,11 +52,19 @@ async fn share_51_added_partition_starts_at_its_first_record() {
 async fn share_21_group_is_listed_and_deleted_with_its_state() {
     let queue = Queue::start(1, &[]).await;
     let listed = queue
-        .call(OFFSETS, 5, ListGroupsRequest { types_filter: vec!["Share".into()], ..Default::default() })
+        .call(
+            OFFSETS,
+            5,
+            ListGroupsRequest { types_filter: vec!["Share".into()], ..Default::default() },
+        )
         .await;
-    assert_eq!((&*listed.groups[0].protocol_type, &*listed.groups[0].group_state), ("share", "Empty"));
+    assert_eq!(
+        (&*listed.groups[0].protocol_type, &*listed.groups[0].group_state),
+        ("share", "Empty")
+    );
     for code in [OK, ErrorCode::GROUP_ID_NOT_FOUND] {
-        let deleted = queue.call(OFFSETS, 2, DeleteGroupsRequest { groups_names: vec!["g".into()] }).await;
+        let deleted =
+            queue.call(OFFSETS, 2, DeleteGroupsRequest { groups_names: vec!["g".into()] }).await;
         assert_eq!(deleted.results[0].error_code, code);
     }
     assert_eq!(queue.cluster.records(STATE).await.unwrap().pop().unwrap().value, None);
@@ -146,7 +159,9 @@ async fn share_23_concurrent_fetches_get_different_records() {
 async fn share_24_last_delivery_is_alone_among_all_partitions() {
     let queue = Queue::start(1, &[("group.share.delivery.count.limit", "3")]).await;
     let topics = vec![CreatePartitionsTopic { name: "t".into(), count: 2, assignments: None }];
-    queue.call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false }).await;
+    queue
+        .call("t", 3, CreatePartitionsRequest { topics, timeout_ms: 60_000, validate_only: false })
+        .await;
     queue.call("t", 9, produce_request("t", 1, sealed(&["x"; 4], Seal::default()), -1)).await;
     queue.alter_partition(1, 0).await;
     let (mut member, mut last_deliveries) = (queue.member("a").await, 0);
@@ -160,7 +175,8 @@ async fn share_24_last_delivery_is_alone_among_all_partitions() {
             member.send_fetch().await;
             let partitions = member.receive().await.responses.remove(0).partitions;
             let all = partitions.iter().flat_map(|partition| &partition.acquired_records);
-            missing -= all.map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
+            missing -=
+                all.map(|records| records.last_offset - records.first_offset + 1).sum::<i64>();
             last_deliveries += i32::from(count == 3);
         }
         member.next = opening;
@@ -173,8 +189,13 @@ async fn share_26_read_committed_skips_open_and_aborted_records() {
     let queue = Queue::start(1, &[("transaction.partition.verification.enable", "false")]).await;
     queue.configure(&[("share.isolation.level", "read_committed")]).await;
     for producer_id in [7, 8] {
-        let seal =
-            Seal { producer_id, producer_epoch: 0, base_sequence: 0, transactional: true, ..Seal::default() };
+        let seal = Seal {
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            transactional: true,
+            ..Seal::default()
+        };
         queue
             .call(
                 "t",
@@ -240,12 +261,19 @@ async fn share_28_failed_records_go_to_the_dead_letter_topic() {
         assert_eq!(member.acknowledge(offset, &[kind]).await, OK);
         queue.wait_for_start_offset(offset + 1).await;
         let letter = queue.cluster.records(&topic).await.unwrap().remove(0);
-        let headers = ["topic", "partition", "offset", "group", "delivery.count", "message"].map(|name| {
-            String::from_utf8(
-                letter.headers.last(&format!("__dlq.errors.{name}")).unwrap().value.unwrap().to_vec(),
-            )
-            .unwrap()
-        });
+        let headers =
+            ["topic", "partition", "offset", "group", "delivery.count", "message"].map(|name| {
+                String::from_utf8(
+                    letter
+                        .headers
+                        .last(&format!("__dlq.errors.{name}"))
+                        .unwrap()
+                        .value
+                        .unwrap()
+                        .to_vec(),
+                )
+                .unwrap()
+            });
         assert_eq!(
             (letter.value, headers.join(" ")),
             (value.map(Into::into), format!("t 0 {offset} g {end}"))
@@ -262,7 +290,8 @@ async fn share_28_dead_letter_outlasts_an_unavailable_topic() {
     // Only a write to another broker is a request.
     let mut topics = (0..).map(|number| format!("dlq.{number}"));
     let topic = loop {
-        let (topic, settings) = (topics.next().unwrap(), [("errors.deadletterqueue.group.enable", "true")]);
+        let (topic, settings) =
+            (topics.next().unwrap(), [("errors.deadletterqueue.group.enable", "true")]);
         queue.cluster.create_topic_with(&topic, 1, 1, &settings).await.unwrap();
         if queue.leader(&topic).await != queue.leader("t").await {
             break topic;
@@ -270,7 +299,8 @@ async fn share_28_dead_letter_outlasts_an_unavailable_topic() {
     };
     queue.configure(&[("errors.deadletterqueue.topic.name", &topic)]).await;
     let refusal = InterceptAction::error(ErrorCode::NOT_ENOUGH_REPLICAS);
-    let _fault = queue.cluster.intercept(Intercept::on(ApiKey::Produce).times(20), refusal).unwrap();
+    let _fault =
+        queue.cluster.intercept(Intercept::on(ApiKey::Produce).times(20), refusal).unwrap();
     member.acknowledge(0, &[REJECT]).await;
     queue.wait_for_start_offset(1).await;
     assert_eq!(queue.cluster.records(&topic).await.unwrap().len(), 1);
@@ -301,7 +331,9 @@ async fn share_29_key_has_the_partition_of_its_java_hash() {
     let queue = Queue::start(3, &[("share.coordinator.state.topic.num.partitions", "7")]).await;
     let key = format!("g:{}:0", queue.topic_id);
     let partition =
-        (key.bytes().fold(0, |hash: i32, byte| hash.wrapping_mul(31).wrapping_add(byte.into())) % 7).abs();
+        (key.bytes().fold(0, |hash: i32, byte| hash.wrapping_mul(31).wrapping_add(byte.into()))
+            % 7)
+        .abs();
     assert_eq!(queue.cluster.records(STATE).await.unwrap()[0].partition, partition);
     let found = queue
         .call(
@@ -364,7 +396,8 @@ async fn share_31_settled_records_stay_settled_after_kills() {
             .filter(|all| !all.is_empty())
             .ok_or("no leader".to_owned())
     });
-    // Record 3 was locked, and never settled. Its first delivery counts only if its release was written before the kill.
+    // Record 3 was locked, and never settled. Its first delivery counts only if its release was
+    // written before the kill.
     let delivered = delivered.await;
     assert!([1, 2].iter().any(|count| delivered == [(0..1, 2), (3..4, *count)]), "{delivered:?}");
 }
@@ -374,7 +407,9 @@ async fn share_32_group_starts_at_its_offset_reset() {
     let queue = Queue::start(1, &[]).await;
     let name = "share.auto.offset.reset";
     assert_eq!(queue.configure(&[(name, "by_duration:Px")]).await, ErrorCode::INVALID_CONFIG);
-    for (reset, offset) in [(None, 4), (Some((name, "earliest")), 0), (Some((name, "by_duration:PT1H")), 0)] {
+    for (reset, offset) in
+        [(None, 4), (Some((name, "earliest")), 0), (Some((name, "by_duration:PT1H")), 0)]
+    {
         assert_eq!(queue.configure(reset.as_slice()).await, OK);
         queue.alter(-1).await;
         let mut member = queue.member("a").await;
@@ -387,7 +422,8 @@ async fn share_32_group_starts_at_its_offset_reset() {
 async fn share_32_version_0_refuses_share_groups() {
     let queue = Queue::start(1, &[("share.version", "0")]).await;
     let heartbeat = queue.call(OFFSETS, 1, ShareGroupHeartbeatRequest::default()).await;
-    let codes = [heartbeat.error_code, queue.alter(0).await, queue.member("a").await.fetch_error().await];
+    let codes =
+        [heartbeat.error_code, queue.alter(0).await, queue.member("a").await.fetch_error().await];
     assert_eq!(codes, [ErrorCode::UNSUPPORTED_VERSION; 3]);
 }
 
@@ -397,7 +433,8 @@ async fn share_33_session_checks_its_epochs() {
     let mut member = queue.member("a").await;
     member.next.topics[0].partitions[0].acknowledgement_batches.push(Default::default());
     member.next.max_wait_ms = 0;
-    let (missing, invalid) = (ErrorCode::SHARE_SESSION_NOT_FOUND, ErrorCode::INVALID_SHARE_SESSION_EPOCH);
+    let (missing, invalid) =
+        (ErrorCode::SHARE_SESSION_NOT_FOUND, ErrorCode::INVALID_SHARE_SESSION_EPOCH);
     assert_eq!(member.acknowledge(0, &[ACCEPT]).await, invalid);
     for (epoch, code) in [
         (0, ErrorCode::INVALID_REQUEST),
@@ -452,8 +489,10 @@ async fn share_35_session_limit_is_reported_after_max_wait() {
 async fn share_35_one_connection_cannot_exhaust_the_broker() {
     let queue = Queue::start(1, &[]).await;
     let mut member = queue.member("a").await;
-    let partitions = (0..1_000)
-        .map(|partition_index| share_fetch_request::FetchPartition { partition_index, ..Default::default() });
+    let partitions = (0..1_000).map(|partition_index| share_fetch_request::FetchPartition {
+        partition_index,
+        ..Default::default()
+    });
     member.next.topics[0].partitions = partitions.collect();
     assert_eq!(member.fetch_error().await, ErrorCode::SHARE_SESSION_NOT_FOUND);
     let mut member = queue.member("b").await;

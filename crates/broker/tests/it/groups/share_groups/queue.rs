@@ -32,9 +32,13 @@ pub(super) struct Queue {
 impl Queue {
     /// Starts with the records `a` to `d`, which the group has not read.
     pub(super) async fn start(brokers: i16, settings: &'static [(&str, &str)]) -> Self {
-        let builder = EmbeddedCluster::builder().memory().brokers(brokers.into()).session_timeout(SOON);
+        let builder =
+            EmbeddedCluster::builder().memory().brokers(brokers.into()).session_timeout(SOON);
         let builder = builder.configure(move |config| {
-            SETTINGS.iter().chain(settings).for_each(|(name, value)| config.set(name, value).unwrap());
+            SETTINGS
+                .iter()
+                .chain(settings)
+                .for_each(|(name, value)| config.set(name, value).unwrap());
         });
         let mut queue = Self { cluster: builder.start().await.unwrap(), topic_id: Uuid::ZERO };
         queue.cluster.create_topic("t", 1, brokers).await.unwrap();
@@ -47,21 +51,32 @@ impl Queue {
     }
 
     pub(super) async fn leader(&self, topic: &str) -> i32 {
-        let leader = || self.cluster.leader(topic, 0).filter(|id| self.cluster.running().contains(id));
+        let leader =
+            || self.cluster.leader(topic, 0).filter(|id| self.cluster.running().contains(id));
         eventually(async || leader().ok_or(format!("{topic} has no leader"))).await
     }
 
     async fn connect(&self, topic: &str) -> Client {
         let index = self.leader(topic).await as usize - 1;
-        Client::connect(self.cluster.bootstrap().split(',').nth(index).unwrap().parse().unwrap()).await
+        Client::connect(self.cluster.bootstrap().split(',').nth(index).unwrap().parse().unwrap())
+            .await
     }
 
     /// Sends a request to the leader of a topic until that is ready.
-    pub(super) async fn call<R: Request>(&self, topic: &str, version: i16, request: R) -> R::Response {
+    pub(super) async fn call<R: Request>(
+        &self,
+        topic: &str,
+        version: i16,
+        request: R,
+    ) -> R::Response {
         eventually(async || {
             let response = self.connect(topic).await.call(version, &request).await;
             let text = format!("{response:?}");
-            if text.contains("COORDINATOR") || text.contains("NOT_LEADER") { Err(text) } else { Ok(response) }
+            if text.contains("COORDINATOR") || text.contains("NOT_LEADER") {
+                Err(text)
+            } else {
+                Ok(response)
+            }
         })
         .await
     }
@@ -79,23 +94,33 @@ impl Queue {
             resource_name: "g".into(),
             configs: configs.collect(),
         }];
-        self.call("t", 2, AlterConfigsRequest { resources, validate_only: false }).await.responses[0]
-            .error_code
+        self.call("t", 2, AlterConfigsRequest { resources, validate_only: false }).await.responses
+            [0]
+        .error_code
     }
 
     pub(super) async fn alter(&self, start_offset: i64) -> ErrorCode {
         self.alter_partition(0, start_offset).await
     }
 
-    pub(super) async fn alter_partition(&self, partition_index: i32, start_offset: i64) -> ErrorCode {
-        let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index, start_offset }];
-        let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
-        self.call(OFFSETS, 0, AlterShareGroupOffsetsRequest { group_id: "g".into(), topics }).await.error_code
+    pub(super) async fn alter_partition(
+        &self,
+        partition_index: i32,
+        start_offset: i64,
+    ) -> ErrorCode {
+        let partitions =
+            vec![AlterShareGroupOffsetsRequestPartition { partition_index, start_offset }];
+        let topics =
+            vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+        self.call(OFFSETS, 0, AlterShareGroupOffsetsRequest { group_id: "g".into(), topics })
+            .await
+            .error_code
     }
 
     /// Returns the start offset and the lag.
     pub(super) async fn offsets(&self) -> Option<(i64, i64)> {
-        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
+        let groups =
+            vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
         let response = self.call(OFFSETS, 1, DescribeShareGroupOffsetsRequest { groups }).await;
         let partition = &response.groups[0].topics.first()?.partitions[0];
         Some((partition.start_offset, partition.lag))
@@ -177,7 +202,10 @@ impl Member {
                 },
             )
             .await;
-        response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code)
+        response
+            .responses
+            .first()
+            .map_or(response.error_code, |topic| topic.partitions[0].error_code)
     }
 }
 
@@ -185,5 +213,6 @@ impl Member {
 pub(super) fn acquired(response: &ShareFetchResponse) -> Vec<(Range<i64>, i16)> {
     assert_eq!(response.error_code, ErrorCode::NONE);
     let all = response.responses.iter().flat_map(|topic| &topic.partitions[0].acquired_records);
-    all.map(|records| (records.first_offset..records.last_offset + 1, records.delivery_count)).collect()
+    all.map(|records| (records.first_offset..records.last_offset + 1, records.delivery_count))
+        .collect()
 }

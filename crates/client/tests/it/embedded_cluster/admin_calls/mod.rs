@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milena::admin::{
-    ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate, NewPartitions, NewTopic, QuotaAlteration,
-    QuotaEntity,
+    ConfigAlteration, ConfigResource, ElectionType, FeatureUpdate, NewPartitions, NewTopic,
+    QuotaAlteration, QuotaEntity,
 };
 use milena::metadata::Uuid;
 use milena::{Admin, ErrorCode, TopicPartition};
@@ -18,15 +18,17 @@ use milena_protocol::messages::*;
 
 use super::{LIMIT, TestResult};
 
-/// `wait_for_leaders` skips a broker that is silent for this time (metadata_67). On a busy machine, a test then needs another attempt.
+/// `wait_for_leaders` skips a broker that is silent for this time (metadata_67). On a busy machine,
+/// a test then needs another attempt.
 const SKIP_AFTER: Duration = Duration::from_secs(1);
 
 /// Starts three brokers with the topic `t`, whose partition is on the brokers 1 and 2.
 async fn start() -> Result<(EmbeddedCluster, Admin), Box<dyn std::error::Error>> {
-    let builder = EmbeddedCluster::builder().session_timeout(Duration::from_secs(20)).configure(|config| {
-        config.max_request_partition_size_limit = 2;
-        config.log.max_message_bytes = 400_000;
-    });
+    let builder =
+        EmbeddedCluster::builder().session_timeout(Duration::from_secs(20)).configure(|config| {
+            config.max_request_partition_size_limit = 2;
+            config.log.max_message_bytes = 400_000;
+        });
     let cluster = builder.start().await?;
     let admin = Admin::builder(cluster.bootstrap()).timeout(LIMIT).build()?;
     admin.create_topic(NewTopic::new("t").assignments(vec![vec![1, 2]])).await?;
@@ -67,7 +69,10 @@ async fn admin_03_timeout_in_the_request_is_the_time_left() -> TestResult {
     admin.create_topic(NewTopic::new("b")).await?;
     let timeouts: Vec<_> =
         requests.lock().expect("no panic").iter().map(|request| request.timeout_ms).collect();
-    assert!(matches!(timeouts[..], [first @ ..=29_000, second, 30_000] if second < first), "{timeouts:?}");
+    assert!(
+        matches!(timeouts[..], [first @ ..=29_000, second, 30_000] if second < first),
+        "{timeouts:?}"
+    );
     Ok(())
 }
 
@@ -83,11 +88,14 @@ async fn admin_05_call_follows_the_new_controller() -> TestResult {
 #[tokio::test]
 async fn admin_06_error_after_a_lost_response_says_so() -> TestResult {
     let (cluster, admin) = start().await?;
-    let _guard =
-        cluster.intercept(Intercept::on(ApiKey::CreateTopics).times(1), InterceptAction::disconnect())?;
+    let _guard = cluster
+        .intercept(Intercept::on(ApiKey::CreateTopics).times(1), InterceptAction::disconnect())?;
     for is_repeated in [true, false] {
         let error = admin.create_topic(NewTopic::new("t")).await.expect_err("it exists");
-        assert_eq!((error.code(), error.topic()), (Some(ErrorCode::TOPIC_ALREADY_EXISTS), Some("t")));
+        assert_eq!(
+            (error.code(), error.topic()),
+            (Some(ErrorCode::TOPIC_ALREADY_EXISTS), Some("t"))
+        );
         assert_eq!(error.to_string().contains("was repeated"), is_repeated, "{error}");
     }
     Ok(())
@@ -100,10 +108,14 @@ async fn admin_44_only_the_throttled_topic_is_repeated() -> TestResult {
     for (retries, sizes, error) in [(true, vec![2, 1], None), (false, vec![2], Some(exceeded))] {
         let (action, requests) = refuse_b_once(exceeded);
         let _guard = cluster.intercept(Intercept::on(ApiKey::CreateTopics), action)?;
-        let created =
-            admin.create_topics(["a", "b"].map(NewTopic::new)).retry_on_quota_violation(retries).await?;
+        let created = admin
+            .create_topics(["a", "b"].map(NewTopic::new))
+            .retry_on_quota_violation(retries)
+            .await?;
         assert_eq!(code(created.all()), error);
-        assert!(requests.lock().expect("no panic").iter().map(|request| request.topics.len()).eq(sizes));
+        assert!(
+            requests.lock().expect("no panic").iter().map(|request| request.topics.len()).eq(sizes)
+        );
     }
     Ok(())
 }
@@ -137,12 +149,15 @@ async fn admin_08_validate_only_changes_nothing() -> TestResult {
 #[tokio::test]
 async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
     let (cluster, admin) = start().await?;
-    let expected = (admin.describe_topics(["t"]).await?.one()?, admin.describe_cluster().await?.brokers);
-    let missing = [ApiKey::DescribeTopicPartitions, ApiKey::DescribeCluster, ApiKey::IncrementalAlterConfigs]
-        .map(|api| api as i16);
+    let expected =
+        (admin.describe_topics(["t"]).await?.one()?, admin.describe_cluster().await?.brokers);
+    let missing =
+        [ApiKey::DescribeTopicPartitions, ApiKey::DescribeCluster, ApiKey::IncrementalAlterConfigs]
+            .map(|api| api as i16);
     let hide = InterceptAction::change::<ApiVersionsRequest>(move |response| {
         response.api_keys.retain(|api| !missing.contains(&api.api_key));
-        let deletion = response.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DeleteTopics as i16);
+        let deletion =
+            response.api_keys.iter_mut().filter(|api| api.api_key == ApiKey::DeleteTopics as i16);
         deletion.for_each(|api| api.max_version = 3);
     });
     let _guard = cluster.intercept(Intercept::on(ApiKey::ApiVersions), hide)?;
@@ -152,10 +167,15 @@ async fn admin_09_metadata_replaces_newer_apis() -> TestResult {
         expected
     );
     admin.delete_topics(["t"]).await?.one()?;
-    let altered =
-        admin.incremental_alter_configs([ConfigAlteration::new(ConfigResource::topic("t"))]).await?.one();
+    let altered = admin
+        .incremental_alter_configs([ConfigAlteration::new(ConfigResource::topic("t"))])
+        .await?
+        .one();
     assert!(
-        altered.expect_err("AlterConfigs is no replacement").to_string().contains("IncrementalAlterConfigs")
+        altered
+            .expect_err("AlterConfigs is no replacement")
+            .to_string()
+            .contains("IncrementalAlterConfigs")
     );
     Ok(())
 }
@@ -189,11 +209,14 @@ async fn metadata_67_creation_does_not_wait_for_a_silent_broker() -> TestResult 
     let (cluster, admin) = start().await?;
     let controller = admin.describe_cluster().await?.controller;
     let silent = if controller == Some(3) { 2 } else { 3 };
-    let _guard = cluster
-        .intercept(Intercept::on(ApiKey::ApiVersions).broker(silent), InterceptAction::lose_request())?;
+    let _guard = cluster.intercept(
+        Intercept::on(ApiKey::ApiVersions).broker(silent),
+        InterceptAction::lose_request(),
+    )?;
     let admin = Admin::new(cluster.bootstrap())?;
     let topic = NewTopic::new("u").assignments(vec![vec![1]]);
-    let created = admin.create_topic(topic).wait_for_leaders().timeout(Duration::from_secs(8)).await;
+    let created =
+        admin.create_topic(topic).wait_for_leaders().timeout(Duration::from_secs(8)).await;
     assert!(created.is_ok(), "{created:?}");
     Ok(())
 }
@@ -250,8 +273,10 @@ async fn admin_31_quorum_has_the_controller_and_the_brokers() -> TestResult {
 #[tokio::test]
 async fn admin_32_only_a_dead_broker_can_be_removed() -> TestResult {
     let (cluster, admin) = start().await?;
-    let of_voters =
-        [admin.add_raft_voter(4, Uuid::ZERO, []).await, admin.remove_raft_voter(1, Uuid::ZERO).await];
+    let of_voters = [
+        admin.add_raft_voter(4, Uuid::ZERO, []).await,
+        admin.remove_raft_voter(1, Uuid::ZERO).await,
+    ];
     assert_eq!(of_voters.map(code), [Some(ErrorCode::UNSUPPORTED_VERSION); 2]);
     assert_eq!(code(admin.unregister_broker(3).await), Some(ErrorCode::INVALID_REQUEST));
     cluster.stop(3).await?;
@@ -268,12 +293,15 @@ async fn admin_33_only_the_current_level_is_accepted() -> TestResult {
     let levels = admin.describe_features().await?.finalized;
     assert_eq!((levels.get("group.version"), levels.get("streams.version")), (Some(&1), None));
     admin
-        .update_features(levels.into_iter().map(|(name, level)| (name, FeatureUpdate::Upgrade(level))))
+        .update_features(
+            levels.into_iter().map(|(name, level)| (name, FeatureUpdate::Upgrade(level))),
+        )
         .await?
         .all()?;
-    for update in
-        [("group.version", FeatureUpdate::SafeDowngrade(0)), ("streams.version", FeatureUpdate::Upgrade(1))]
-    {
+    for update in [
+        ("group.version", FeatureUpdate::SafeDowngrade(0)),
+        ("streams.version", FeatureUpdate::Upgrade(1)),
+    ] {
         assert_eq!(
             code(admin.update_features([update]).await?.one()),
             Some(ErrorCode::INVALID_UPDATE_VERSION)
@@ -287,7 +315,10 @@ async fn admin_35_not_controller_never_reaches_the_caller() -> TestResult {
     let (cluster, admin) = start().await?;
     let apis = [ApiKey::CreatePartitions, ApiKey::ListPartitionReassignments, ApiKey::DeleteTopics];
     let refuse = |api| {
-        cluster.intercept(Intercept::on(api).times(1), InterceptAction::error(ErrorCode::NOT_CONTROLLER))
+        cluster.intercept(
+            Intercept::on(api).times(1),
+            InterceptAction::error(ErrorCode::NOT_CONTROLLER),
+        )
     };
     let _guards = apis.into_iter().map(refuse).collect::<Result<Vec<_>, _>>()?;
     admin.create_partitions([NewPartitions::new("t", 3)]).await?.one()?;
@@ -320,7 +351,8 @@ async fn wait_for_leaders_outlasts_a_former_topic() -> TestResult {
         let stale_responses = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&stale_responses);
         let lag = InterceptAction::change::<MetadataRequest>(move |response| {
-            let topics = response.topics.iter_mut().filter(|topic| topic.name.as_deref() == Some("new"));
+            let topics =
+                response.topics.iter_mut().filter(|topic| topic.name.as_deref() == Some("new"));
             for topic in topics.filter(|topic| topic.error_code.is_ok()) {
                 if count.fetch_add(1, Ordering::Relaxed) < 2 {
                     topic.topic_id = Uuid([7; 16]);

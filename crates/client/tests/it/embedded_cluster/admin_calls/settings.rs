@@ -1,6 +1,8 @@
 //! Settings that change while the cluster runs.
 
-use milena::admin::ConfigResource::{self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group};
+use milena::admin::ConfigResource::{
+    self, Broker, BrokerDefaults, BrokerLogger, ClientMetrics, Group,
+};
 use milena::admin::{ConfigAlteration, ConfigEntry, ConfigSource, OffsetSpec};
 use milena::security::Tls;
 use milena::{Admin, ClientConfig, ErrorCode, ErrorKind, Producer, Record};
@@ -18,7 +20,12 @@ async fn alter(admin: &Admin, alteration: ConfigAlteration) -> milena::Result<()
     admin.incremental_alter_configs([alteration]).await?.one()
 }
 
-async fn set(admin: &Admin, resource: ConfigResource, name: &str, value: &str) -> milena::Result<()> {
+async fn set(
+    admin: &Admin,
+    resource: ConfigResource,
+    name: &str,
+    value: &str,
+) -> milena::Result<()> {
     alter(admin, ConfigAlteration::new(resource).set(name, value)).await
 }
 
@@ -62,7 +69,10 @@ async fn admin_25_synonyms_list_the_sources_in_order() -> TestResult {
             "default message.max.bytes=1048588"
         ]
     );
-    assert_eq!(get(&admin, BrokerLogger(1), "root").await?.source, ConfigSource::DynamicBrokerLogger);
+    assert_eq!(
+        get(&admin, BrokerLogger(1), "root").await?.source,
+        ConfigSource::DynamicBrokerLogger
+    );
     Ok(())
 }
 
@@ -153,7 +163,8 @@ async fn admin_29_broker_refuses_what_cannot_change() -> TestResult {
 #[tokio::test]
 async fn admin_29_listener_takes_and_keeps_a_new_certificate() -> TestResult {
     let (old, new) = (CertificateAuthority::new()?, CertificateAuthority::new()?);
-    let (first, second) = (old.issue("CN=broker", &["127.0.0.1"])?, new.issue("CN=broker", &["127.0.0.1"])?);
+    let (first, second) =
+        (old.issue("CN=broker", &["127.0.0.1"])?, new.issue("CN=broker", &["127.0.0.1"])?);
     let builder = EmbeddedCluster::builder().brokers(1).configure(move |config| {
         for (name, value) in [
             ("listeners", "SSL://127.0.0.1:0"),
@@ -177,7 +188,10 @@ async fn admin_29_listener_takes_and_keeps_a_new_certificate() -> TestResult {
         .set("listener.name.ssl.ssl.keystore.certificate.chain", second.certificate);
     assert!(!format!("{renewal:?}").contains("PRIVATE"));
     alter(&admin, renewal).await?;
-    assert_eq!(trusting(&old).check().await.map_err(|error| error.kind()), Err(ErrorKind::NotAuthenticated));
+    assert_eq!(
+        trusting(&old).check().await.map_err(|error| error.kind()),
+        Err(ErrorKind::NotAuthenticated)
+    );
     cluster.stop(1).await?;
     cluster.restart(1).await?;
     Ok(trusting(&new).check().await?)
@@ -231,16 +245,23 @@ async fn admin_30_unclean_default_elects_a_missing_leader() -> TestResult {
 async fn check_throttle(role: &str, broker: i32) -> TestResult {
     let (cluster, admin) = start().await?;
     let rate = format!("{role}.replication.throttled.rate");
-    set(&admin, topic(), &format!("{role}.replication.throttled.replicas"), &format!("0:2,0:{broker}"))
-        .await?;
+    set(
+        &admin,
+        topic(),
+        &format!("{role}.replication.throttled.replicas"),
+        &format!("0:2,0:{broker}"),
+    )
+    .await?;
     set(&admin, BrokerDefaults, &rate, "10").await?;
     // More than one fetch. The in-sync replica must not be throttled.
     for _ in 0..5 {
         produce(&cluster, 300_000).await?;
     }
     admin.alter_partition_reassignments([(t0(), Some(vec![1, 3]))]).await?.one()?;
-    while admin.describe_log_dirs([3]).await?.one()?[0].replicas.values().all(|log| log.size == 0) {}
-    // Each record takes two fetches of the other follower. Without a throttle, the new replica needs only two more.
+    while admin.describe_log_dirs([3]).await?.one()?[0].replicas.values().all(|log| log.size == 0) {
+    }
+    // Each record takes two fetches of the other follower. Without a throttle, the new replica
+    // needs only two more.
     for _ in 0..20 {
         produce(&cluster, 1).await?;
     }

@@ -1,4 +1,5 @@
-//! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and admin client; `-` is no default.
+//! The settings of Java's clients. `java-4.4.tsv` has the `ConfigDef`s of producer, consumer and
+//! admin client; `-` is no default.
 
 use milena::producer::Acks;
 use milena::properties::ConfigProviders;
@@ -31,7 +32,9 @@ fn build(client: &str, settings: &[(&str, &str)]) -> Result<(), String> {
     let settings = [&[("bootstrap.servers", "127.0.0.1:1")], settings].concat();
     let built = match client {
         "producer" => Producer::from_properties(settings).build().map(drop),
-        "consumer" => GroupConsumer::from_properties(settings).set("group.id", "g").build().map(drop),
+        "consumer" => {
+            GroupConsumer::from_properties(settings).set("group.id", "g").build().map(drop)
+        }
         "share" => ShareConsumer::from_properties(settings).set("group.id", "g").build().map(drop),
         _ => Admin::from_properties(settings).build().map(drop),
     };
@@ -41,7 +44,8 @@ fn build(client: &str, settings: &[(&str, &str)]) -> Result<(), String> {
 #[test]
 fn settings_01_all_defaults_of_java_are_accepted_together() {
     for client in ["producer", "consumer", "admin"] {
-        let settings = java_settings().filter(|[of, _, _, default]| *of == client && *default != "-");
+        let settings =
+            java_settings().filter(|[of, _, _, default]| *of == client && *default != "-");
         let settings: Vec<_> = settings.map(|[_, name, _, default]| (name, default)).collect();
         assert_eq!(build(client, &settings), Ok(()), "{client}");
     }
@@ -98,7 +102,10 @@ fn settings_06_only_declared_providers_are_used() {
     let reference = format!("${{secrets:{}:linger}}", file.path().display());
     let settings = [
         ("linger.ms", reference.as_str()),
-        ("config.providers.secrets.class", "org.apache.kafka.common.config.provider.FileConfigProvider"),
+        (
+            "config.providers.secrets.class",
+            "org.apache.kafka.common.config.provider.FileConfigProvider",
+        ),
         ("config.providers", "secrets"),
     ];
     assert!(format!("{:?}", Producer::from_properties(settings)).contains("linger: 7ms"));
@@ -116,7 +123,10 @@ fn settings_06_providers_keep_to_their_limits() {
         let mut providers = ConfigProviders::standard();
         assert!(providers.resolve(reference).is_ok(), "{reference}");
         providers.set(&format!("config.providers.{option}"), value).unwrap();
-        assert!(providers.resolve(reference).unwrap_err().to_string().contains(expected), "{reference}");
+        assert!(
+            providers.resolve(reference).unwrap_err().to_string().contains(expected),
+            "{reference}"
+        );
     }
 }
 
@@ -146,8 +156,9 @@ fn settings_12_group_settings_are_accepted_before_the_group() {
     assert!(has_interval(&member));
     member.build().expect("a blocking member");
 
-    let member =
-        Consumer::from_properties(properties).set("share.acquire.mode", "record_limit").share_group("g");
+    let member = Consumer::from_properties(properties)
+        .set("share.acquire.mode", "record_limit")
+        .share_group("g");
     assert!(has_interval(&member));
     member.build().expect("a member of a share group");
 }
@@ -174,7 +185,9 @@ fn settings_12_group_id_in_the_settings_must_match_the_group() {
     builder().group("g").build().expect("the same group");
     builder().share_group("g").build().expect("the same share group");
 
-    for error in [builder().group("other").build().err(), builder().share_group("other").build().err()] {
+    for error in
+        [builder().group("other").build().err(), builder().share_group("other").build().err()]
+    {
         let error = error.expect("two different groups").to_string();
         assert!(error.starts_with("`group.id` differs from the group"), "{error}");
     }
@@ -195,8 +208,12 @@ fn share_47_settings_of_consumer_groups_are_refused() {
         ("share.auto.offset.reset", "earliest"),
     ] {
         let error = build("share", &[(key, value)]).unwrap_err();
-        assert!(error.starts_with(&format!("`{key}` is not a setting of share consumers")), "{error}");
+        assert!(
+            error.starts_with(&format!("`{key}` is not a setting of share consumers")),
+            "{error}"
+        );
     }
-    let built = Consumer::builder("a:1").set("auto.offset.reset", "earliest").share_group("g").build();
+    let built =
+        Consumer::builder("a:1").set("auto.offset.reset", "earliest").share_group("g").build();
     assert!(built.unwrap_err().to_string().contains("`share.auto.offset.reset`"));
 }

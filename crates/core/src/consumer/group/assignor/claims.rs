@@ -1,4 +1,5 @@
-//! What both sticky assignors know before they start: the claims of the members, and which racks match (KIP-881).
+//! What both sticky assignors know before they start: the claims of the members, and which racks
+//! match (KIP-881).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use crate::cluster::TopicPartition;
 pub(super) struct Claims {
     /// In the order of the members.
     pub(super) owned: Vec<BTreeSet<TopicPartition>>,
-    /// Partitions that two members claim for the same generation. Neither member keeps the partition.
+    /// Partitions that two members claim for the same generation. Neither member keeps the
+    /// partition.
     pub(super) disputed: BTreeSet<TopicPartition>,
     pub(super) newest_generation: i32,
 }
@@ -22,7 +24,8 @@ impl Claims {
     /// Compares the claims of all members in this order. The newer generation wins.
     pub(super) fn new(members: &[GroupMember], order: &[usize], topics: &AssignableTopics) -> Self {
         let mut owned = vec![BTreeSet::new(); members.len()];
-        let (mut disputed, mut owners) = (BTreeSet::new(), BTreeMap::<&TopicPartition, usize>::new());
+        let (mut disputed, mut owners) =
+            (BTreeSet::new(), BTreeMap::<&TopicPartition, usize>::new());
         let generation_of = |index: usize| members[index].generation.unwrap_or(NO_GENERATION);
         for &index in order {
             for partition in members[index].owned.iter().filter(|claim| topics.contains(claim)) {
@@ -43,7 +46,8 @@ impl Claims {
                 }
             }
         }
-        let newest_generation = (0..members.len()).map(generation_of).max().unwrap_or(NO_GENERATION);
+        let newest_generation =
+            (0..members.len()).map(generation_of).max().unwrap_or(NO_GENERATION);
         Self { owned, disputed, newest_generation }
     }
 }
@@ -58,10 +62,14 @@ pub(super) struct RackMatch<'a> {
 
 impl<'a> RackMatch<'a> {
     pub(super) fn new(members: &'a [GroupMember], topics: &'a AssignableTopics) -> Self {
-        let rack_of = |member: &'a GroupMember| member.rack.as_deref().filter(|rack| !rack.is_empty());
+        let rack_of =
+            |member: &'a GroupMember| member.rack.as_deref().filter(|rack| !rack.is_empty());
         let member_racks = members.iter().filter_map(rack_of).collect();
         let is_used = racks_matter(&member_racks, topics.0.values().flatten());
-        Self { topics, racks: members.iter().map(|member| rack_of(member).filter(|_| is_used)).collect() }
+        Self {
+            topics,
+            racks: members.iter().map(|member| rack_of(member).filter(|_| is_used)).collect(),
+        }
     }
 
     /// Whether racks have an effect.
@@ -78,8 +86,8 @@ impl<'a> RackMatch<'a> {
         self.racks[member].is_some_and(|rack| !self.has_replica(rack, partition))
     }
 
-    /// Sorts the partitions by the number of members in their racks. Partitions with few nearby members must be assigned first, while these
-    /// members still have space.
+    /// Sorts the partitions by the number of members in their racks. Partitions with few nearby
+    /// members must be assigned first, while these members still have space.
     pub(super) fn sort_by_near_members(&self, partitions: &mut [TopicPartition]) {
         if !self.is_used() {
             return;
@@ -94,7 +102,8 @@ impl<'a> RackMatch<'a> {
         });
     }
 
-    /// The first member, starting at index `start` and continuing from the beginning, in whose rack the partition has a replica.
+    /// The first member, starting at index `start` and continuing from the beginning, in whose rack
+    /// the partition has a replica.
     pub(super) fn next_near(
         &self,
         partition: &TopicPartition,
@@ -102,7 +111,9 @@ impl<'a> RackMatch<'a> {
         start: usize,
     ) -> Option<usize> {
         let count = members.len();
-        let near = |member: usize| self.racks[member].is_some_and(|rack| self.has_replica(rack, partition));
+        let near = |member: usize| {
+            self.racks[member].is_some_and(|rack| self.has_replica(rack, partition))
+        };
         let places = members.enumerate().cycle().skip(start).take(count);
         places.filter(|(_, member)| near(*member)).map(|(place, _)| place).next()
     }

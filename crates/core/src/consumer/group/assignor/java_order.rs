@@ -1,4 +1,5 @@
-//! The iteration order of Java's `HashMap`. In Kafka's sticky assignors it decides which member keeps an additional partition.
+//! The iteration order of Java's `HashMap`. In Kafka's sticky assignors it decides which member
+//! keeps an additional partition.
 
 use crate::cluster::TopicPartition;
 
@@ -16,7 +17,8 @@ fn partition_hash(partition: &TopicPartition) -> i32 {
     hash.wrapping_mul(31).wrapping_add(string_hash(&partition.topic))
 }
 
-/// The bucket of a key in a table that has had at most `most_keys` keys. Keys in the same bucket are iterated in the order of insertion.
+/// The bucket of a key in a table that has had at most `most_keys` keys. Keys in the same bucket
+/// are iterated in the order of insertion.
 fn bucket(hash: i32, most_keys: usize) -> usize {
     let mut table = TABLE_MIN;
     while most_keys > table / 4 * 3 {
@@ -26,7 +28,8 @@ fn bucket(hash: i32, most_keys: usize) -> usize {
     (hash ^ (hash >> 16)) as usize & (table - 1)
 }
 
-/// The indices of the keys in the iteration order of a `HashMap` to which they were added one by one.
+/// The indices of the keys in the iteration order of a `HashMap` to which they were added one by
+/// one.
 pub(super) fn iteration_order<'a>(keys: impl ExactSizeIterator<Item = &'a str>) -> Vec<usize> {
     let count = keys.len();
     let buckets: Vec<usize> = keys.map(|key| bucket(string_hash(key), count)).collect();

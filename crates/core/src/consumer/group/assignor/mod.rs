@@ -1,10 +1,13 @@
-//! The assignors decide which member reads which partition. These are the four assignors of the classic protocol.
+//! The assignors decide which member reads which partition. These are the four assignors of the
+//! classic protocol.
 //!
-//! They return exactly the same assignments as Kafka's. Otherwise partitions would move when the group leader changes from a Java client to
-//! this one. The exceptions are rare groups in which Kafka's sticky assignors never terminate, rebalance forever, or return to an
-//! unbalanced assignment.
+//! They return exactly the same assignments as Kafka's. Otherwise partitions would move when the
+//! group leader changes from a Java client to this one. The exceptions are rare groups in which
+//! Kafka's sticky assignors never terminate, rebalance forever, or return to an unbalanced
+//! assignment.
 //!
-//! Start with [`Assignor`]. `sticky` is for members with the same topics, and `sticky_general` for all other groups.
+//! Start with [`Assignor`]. `sticky` is for members with the same topics, and `sticky_general` for
+//! all other groups.
 //!
 //! Kafka: `RangeAssignor`, `RoundRobinAssignor`, `AbstractStickyAssignor`.
 
@@ -30,13 +33,15 @@ pub enum Assignor {
     RoundRobin,
     /// A balanced assignment in which members keep as many partitions as possible.
     Sticky,
-    /// Like `Sticky`, but a partition is assigned to its new member only after the old one has released it (KIP-429).
+    /// Like `Sticky`, but a partition is assigned to its new member only after the old one has
+    /// released it (KIP-429).
     CooperativeSticky,
 }
 
 impl Assignor {
     /// All assignors.
-    pub const ALL: [Self; 4] = [Self::Range, Self::RoundRobin, Self::Sticky, Self::CooperativeSticky];
+    pub const ALL: [Self; 4] =
+        [Self::Range, Self::RoundRobin, Self::Sticky, Self::CooperativeSticky];
 
     /// The name in JoinGroup requests.
     pub const fn name(self) -> &'static str {
@@ -58,8 +63,8 @@ impl Assignor {
         matches!(self, Self::CooperativeSticky)
     }
 
-    /// Assigns all partitions of `topics`, the topics that the members have subscribed to. The result has an entry for each member, with
-    /// its partitions in order.
+    /// Assigns all partitions of `topics`, the topics that the members have subscribed to. The
+    /// result has an entry for each member, with its partitions in order.
     pub fn assign(self, members: &[GroupMember], topics: &AssignableTopics) -> GroupAssignment {
         let mut assigned = match self {
             Self::Range => range::assign(members, topics),
@@ -111,8 +116,10 @@ impl AssignableTopics {
         let rack_of = |node: &i32| cluster.node(*node).and_then(|node| node.rack.clone());
         let known = topics.into_iter().filter_map(|name| {
             let topic = cluster.topic(name)?;
-            let racks =
-                topic.partitions.iter().map(|info| info.replicas.iter().filter_map(rack_of).collect());
+            let racks = topic
+                .partitions
+                .iter()
+                .map(|info| info.replicas.iter().filter_map(rack_of).collect());
             Some((Arc::clone(name), racks.collect()))
         });
         known.collect()
@@ -136,7 +143,10 @@ impl AssignableTopics {
     }
 
     /// The partitions of a topic, sorted by id.
-    fn partitions_of<'a>(&self, topic: &'a Arc<str>) -> impl Iterator<Item = TopicPartition> + use<'a> {
+    fn partitions_of<'a>(
+        &self,
+        topic: &'a Arc<str>,
+    ) -> impl Iterator<Item = TopicPartition> + use<'a> {
         (0..).take(self.partition_count(topic)).map(|id| TopicPartition::new(Arc::clone(topic), id))
     }
 
@@ -153,7 +163,8 @@ impl FromIterator<(Arc<str>, Vec<ReplicaRacks>)> for AssignableTopics {
     }
 }
 
-/// The order of the members for range and roundrobin: first the static ones by instance id, then the others by member id.
+/// The order of the members for range and roundrobin: first the static ones by instance id, then
+/// the others by member id.
 fn members_in_order(members: &[GroupMember]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.sort_by_key(|index| {
@@ -163,12 +174,13 @@ fn members_in_order(members: &[GroupMember]) -> Vec<usize> {
     order
 }
 
-/// Whether the racks of the members have an effect: there are replicas in these racks, and not all partitions have replicas in the same
-/// racks.
+/// Whether the racks of the members have an effect: there are replicas in these racks, and not all
+/// partitions have replicas in the same racks.
 fn racks_matter<'a>(
     member_racks: &BTreeSet<&str>,
     mut partitions: impl Iterator<Item = &'a ReplicaRacks> + Clone,
 ) -> bool {
     let all: BTreeSet<&str> = partitions.clone().flatten().map(AsRef::as_ref).collect();
-    member_racks.intersection(&all).next().is_some() && !partitions.all(|racks| racks.len() == all.len())
+    member_racks.intersection(&all).next().is_some()
+        && !partitions.all(|racks| racks.len() == all.len())
 }

@@ -6,10 +6,14 @@ use std::sync::Arc;
 use super::{AssignableTopics, GroupMember, ReplicaRacks, members_in_order, racks_matter};
 use crate::cluster::TopicPartition;
 
-/// Assigns consecutive partitions of each topic to each member. If the number is not divisible, the first members get one more. Prefers
-/// partitions with a replica in the member's rack. If several topics have the same members and the same number of partitions, a member gets
-/// the same partition ids of all of them.
-pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Vec<Vec<TopicPartition>> {
+/// Assigns consecutive partitions of each topic to each member. If the number is not divisible, the
+/// first members get one more. Prefers partitions with a replica in the member's rack. If several
+/// topics have the same members and the same number of partitions, a member gets the same partition
+/// ids of all of them.
+pub(super) fn assign(
+    members: &[GroupMember],
+    topics: &AssignableTopics,
+) -> Vec<Vec<TopicPartition>> {
     let mut candidates: BTreeMap<&Arc<str>, Vec<usize>> = BTreeMap::new();
     for index in members_in_order(members) {
         for topic in &members[index].topics {
@@ -58,7 +62,8 @@ fn match_racks_together(
     partition_count: usize,
     assigned: &mut [Vec<TopicPartition>],
 ) {
-    let mut places: Vec<usize> = (0..topics.first().map_or(0, |topic| topic.members.len())).collect();
+    let mut places: Vec<usize> =
+        (0..topics.first().map_or(0, |topic| topic.members.len())).collect();
     for id in 0..partition_count {
         let fits = |place: &usize| {
             topics.iter().all(|topic| {
@@ -85,7 +90,8 @@ struct TopicMember<'a> {
 }
 
 impl TopicMember<'_> {
-    /// Whether the partition has a replica in the member's rack. Always true for a member without a rack.
+    /// Whether the partition has a replica in the member's rack. Always true for a member without a
+    /// rack.
     fn has_replica(&self, racks: &[ReplicaRacks], id: usize) -> bool {
         self.rack.is_none_or(|rack| racks.get(id).is_some_and(|racks| racks.contains(rack)))
     }
@@ -131,7 +137,8 @@ impl<'a> TopicShares<'a> {
 
     /// How many more partitions the member can get.
     fn remaining_quota(&self, place: usize) -> usize {
-        (self.share + usize::from(self.larger_shares > 0)).saturating_sub(self.members[place].assigned)
+        (self.share + usize::from(self.larger_shares > 0))
+            .saturating_sub(self.members[place].assigned)
     }
 
     fn assign_to(&mut self, place: usize, ids: &[usize], assigned: &mut [Vec<TopicPartition>]) {
@@ -153,7 +160,8 @@ impl<'a> TopicShares<'a> {
         assigned: &mut [Vec<TopicPartition>],
     ) {
         for place in 0..self.members.len() {
-            let fitting = self.unassigned.iter().copied().filter(|id| fits(&self.members[place], *id));
+            let fitting =
+                self.unassigned.iter().copied().filter(|id| fits(&self.members[place], *id));
             let ids: Vec<usize> = fitting.take(self.remaining_quota(place)).collect();
             if !ids.is_empty() {
                 self.assign_to(place, &ids, assigned);

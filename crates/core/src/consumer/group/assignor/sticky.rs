@@ -1,5 +1,5 @@
-//! The sticky assignors for members with the same topics. The members' partition counts differ by at most one, and as few partitions as
-//! possible move.
+//! The sticky assignors for members with the same topics. The members' partition counts differ by
+//! at most one, and as few partitions as possible move.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -9,7 +9,8 @@ use super::{AssignableTopics, GroupMember, sticky_general};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 
-/// If a rack-aware assignment has not become stable after this many rebalances, we assume that it never will.
+/// If a rack-aware assignment has not become stable after this many rebalances, we assume that it
+/// never will.
 const REBALANCES_MAX: usize = 8;
 
 /// A balanced assignment.
@@ -26,8 +27,8 @@ impl StickyAssignment {
         Self { assigned, transferred: None }
     }
 
-    /// Removes partitions with a new owner from the assignment, so that the old owner releases them first. The next rebalance assigns them.
-    /// Returns whether there were any.
+    /// Removes partitions with a new owner from the assignment, so that the old owner releases them
+    /// first. The next rebalance assigns them. Returns whether there were any.
     fn withhold_transferred(&mut self, members: &[GroupMember]) -> bool {
         let transferred = self.transferred.take().unwrap_or_else(|| self.moved_from(members));
         for assigned in &mut self.assigned {
@@ -51,10 +52,12 @@ impl StickyAssignment {
 
 /// Returns the assignment without the partitions that their old owners must release first.
 ///
-/// Each rebalance starts by taking from members the partitions without a replica in their rack, although the balance may need them there.
-/// Such a member looks empty, and gets the free partitions that were meant for another one. When its distant partitions return to it, the
-/// balance needs another revocation. With Kafka's assignor, that can repeat forever (behaviour consumer_90). So we compute the following
-/// rebalances in advance, and ignore the racks if those would not end.
+/// Each rebalance starts by taking from members the partitions without a replica in their rack,
+/// although the balance may need them there. Such a member looks empty, and gets the free
+/// partitions that were meant for another one. When its distant partitions return to it, the
+/// balance needs another revocation. With Kafka's assignor, that can repeat forever (behaviour
+/// consumer_90). So we compute the following rebalances in advance, and ignore the racks if those
+/// would not end.
 pub(super) fn assign_cooperatively(
     members: &[GroupMember],
     topics: &AssignableTopics,
@@ -64,8 +67,9 @@ pub(super) fn assign_cooperatively(
         && RackMatch::new(members, topics).is_used()
         && !becomes_stable(members, &result.assigned, topics)
     {
-        let without_racks =
-            Vec::from_iter(members.iter().map(|member| GroupMember { rack: None, ..member.clone() }));
+        let without_racks = Vec::from_iter(
+            members.iter().map(|member| GroupMember { rack: None, ..member.clone() }),
+        );
         return assign_cooperatively(&without_racks, topics);
     }
     result.assigned
@@ -73,19 +77,22 @@ pub(super) fn assign_cooperatively(
 
 /// Whether the rebalances that follow this assignment reach one that revokes nothing.
 ///
-/// A member that also offers an eager assignor, for example during an upgrade, gives up all its partitions before each join. The leader
-/// cannot see which assignors a member offers, so it treats every member that has a generation but no partitions as eager.
+/// A member that also offers an eager assignor, for example during an upgrade, gives up all its
+/// partitions before each join. The leader cannot see which assignors a member offers, so it treats
+/// every member that has a generation but no partitions as eager.
 fn becomes_stable(
     members: &[GroupMember],
     assigned: &[Vec<TopicPartition>],
     topics: &AssignableTopics,
 ) -> bool {
-    let are_eager =
-        Vec::from_iter(members.iter().map(|member| member.generation.is_some() && member.owned.is_empty()));
+    let are_eager = Vec::from_iter(
+        members.iter().map(|member| member.generation.is_some() && member.owned.is_empty()),
+    );
     let (mut members, mut assigned) = (members.to_vec(), assigned.to_vec());
     for _ in 1..REBALANCES_MAX {
         for ((member, owned), is_eager) in members.iter_mut().zip(assigned).zip(&are_eager) {
-            (member.owned, member.generation) = (if *is_eager { Vec::new() } else { owned }, Some(0));
+            (member.owned, member.generation) =
+                (if *is_eager { Vec::new() } else { owned }, Some(0));
         }
         let mut next = assign(&members, topics);
         if !next.withhold_transferred(&members) {
@@ -100,7 +107,8 @@ pub(super) fn assign(members: &[GroupMember], topics: &AssignableTopics) -> Stic
     let order = iteration_order(members.iter().map(|member| member.id.as_str()));
     let claims = Claims::new(members, &order, topics);
     let racks = RackMatch::new(members, topics);
-    let wanted: Vec<BTreeSet<_>> = members.iter().map(|member| member.topics.iter().collect()).collect();
+    let wanted: Vec<BTreeSet<_>> =
+        members.iter().map(|member| member.topics.iter().collect()).collect();
     if wanted.windows(2).any(|pair| pair[0] != pair[1]) {
         return StickyAssignment::new(sticky_general::assign(members, topics, claims, &racks));
     }
@@ -180,7 +188,8 @@ impl<'a> EqualShares<'a> {
                 }
                 self.min_share
             };
-            self.given_up.extend(near.split_off(kept).into_iter().map(|partition| (partition, member)));
+            self.given_up
+                .extend(near.split_off(kept).into_iter().map(|partition| (partition, member)));
             self.assigned[member] = near;
         }
     }
@@ -199,11 +208,14 @@ impl<'a> EqualShares<'a> {
         self.assign_in_turn(unassigned);
     }
 
-    /// Assigns partitions to members in the racks of their replicas. Leaves the other partitions in the list.
+    /// Assigns partitions to members in the racks of their replicas. Leaves the other partitions in
+    /// the list.
     fn assign_near(&mut self, unassigned: &mut Vec<TopicPartition>) {
         let mut next = 0;
         unassigned.retain(|partition| {
-            if let Some(place) = self.racks.next_near(partition, self.below_min.iter().copied(), next) {
+            if let Some(place) =
+                self.racks.next_near(partition, self.below_min.iter().copied(), next)
+            {
                 let member = self.below_min[place];
                 next = place + 1;
                 if self.assign_to(member, partition) >= self.min_share {
@@ -216,7 +228,8 @@ impl<'a> EqualShares<'a> {
                 next = next.checked_rem(self.below_min.len()).unwrap_or(0);
                 return false;
             }
-            let Some(place) = self.racks.next_near(partition, self.at_min.iter().copied(), 0) else {
+            let Some(place) = self.racks.next_near(partition, self.at_min.iter().copied(), 0)
+            else {
                 return true;
             };
             let member = self.at_min[place];
@@ -231,14 +244,16 @@ impl<'a> EqualShares<'a> {
         });
     }
 
-    /// Assigns partitions in turn to the members below `min_share`, then to those that get one more.
+    /// Assigns partitions in turn to the members below `min_share`, then to those that get one
+    /// more.
     fn assign_in_turn(&mut self, unassigned: Vec<TopicPartition>) {
         let mut next = 0;
         for partition in unassigned {
             if self.below_min.is_empty() {
                 let Some(member) = self.at_min.pop_front() else {
                     return bug!(
-                        "the shares do not add up to the number of partitions: no member takes {partition}"
+                        "the shares do not add up to the number of partitions: no member takes \
+                         {partition}"
                     );
                 };
                 self.assign_to(member, &partition);

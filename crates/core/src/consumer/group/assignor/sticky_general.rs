@@ -1,4 +1,5 @@
-//! The sticky assignors for members with different topics. The result is as balanced as the subscriptions allow.
+//! The sticky assignors for members with different topics. The result is as balanced as the
+//! subscriptions allow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,8 +10,9 @@ use super::{AssignableTopics, GroupMember};
 use crate::cluster::TopicPartition;
 use crate::invariant::bug;
 
-/// Lets members keep their partitions, and assigns the others to the members with the fewest partitions. Then moves single partitions from
-/// larger to smaller members until no further movement improves the balance.
+/// Lets members keep their partitions, and assigns the others to the members with the fewest
+/// partitions. Then moves single partitions from larger to smaller members until no further
+/// movement improves the balance.
 pub(super) fn assign(
     members: &[GroupMember],
     topics: &AssignableTopics,
@@ -50,8 +52,12 @@ pub(super) fn assign(
     balancer.assigned.into_iter().map(|partitions| partitions.into_iter().collect()).collect()
 }
 
-/// The owners of partitions in earlier generations. A partition moves back to such an owner if that improves the balance.
-fn earlier_owners(members: &[GroupMember], newest_generation: i32) -> BTreeMap<&TopicPartition, usize> {
+/// The owners of partitions in earlier generations. A partition moves back to such an owner if that
+/// improves the balance.
+fn earlier_owners(
+    members: &[GroupMember],
+    newest_generation: i32,
+) -> BTreeMap<&TopicPartition, usize> {
     let mut owners: BTreeMap<&TopicPartition, (i32, usize)> = BTreeMap::new();
     for index in iteration_order(members.iter().map(|member| member.id.as_str())) {
         let generation = members[index].generation.unwrap_or(-1);
@@ -77,7 +83,8 @@ struct Balancer<'a> {
     candidates: BTreeMap<&'a Arc<str>, BTreeSet<usize>>,
     assigned: Vec<BTreeSet<TopicPartition>>,
     owners: BTreeMap<TopicPartition, usize>,
-    /// The members that can still get or release partitions, sorted by size: the number of partitions, the member id, and the index.
+    /// The members that can still get or release partitions, sorted by size: the number of
+    /// partitions, the member id, and the index.
     by_size: BTreeSet<(usize, &'a str, usize)>,
 }
 
@@ -98,7 +105,11 @@ impl<'a> Balancer<'a> {
             candidates,
             assigned: vec![BTreeSet::new(); members.len()],
             owners: BTreeMap::new(),
-            by_size: members.iter().enumerate().map(|(index, member)| (0, &*member.id, index)).collect(),
+            by_size: members
+                .iter()
+                .enumerate()
+                .map(|(index, member)| (0, &*member.id, index))
+                .collect(),
         }
     }
 
@@ -134,18 +145,29 @@ impl<'a> Balancer<'a> {
 
     /// All partitions, sorted by the number of members that have subscribed to their topic.
     fn partitions_by_choice(&self) -> Vec<TopicPartition> {
-        let mut topics: Vec<_> = self.candidates.iter().map(|(topic, of)| (of.len(), *topic)).collect();
+        let mut topics: Vec<_> =
+            self.candidates.iter().map(|(topic, of)| (of.len(), *topic)).collect();
         topics.sort_unstable();
         topics.into_iter().flat_map(|(_, topic)| self.topics.partitions_of(topic)).collect()
     }
 
     /// The smallest suitable member that has subscribed to the partition's topic.
-    fn smallest(&self, partition: &TopicPartition, is_fit: impl Fn(usize) -> bool) -> Option<usize> {
+    fn smallest(
+        &self,
+        partition: &TopicPartition,
+        is_fit: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
         let members = self.by_size.iter().map(|(_, _, member)| *member);
-        members.filter(|member| self.wants(*member, &partition.topic)).find(|member| is_fit(*member))
+        members
+            .filter(|member| self.wants(*member, &partition.topic))
+            .find(|member| is_fit(*member))
     }
 
-    fn assign_to_smallest(&mut self, partition: &TopicPartition, is_fit: impl Fn(usize) -> bool) -> bool {
+    fn assign_to_smallest(
+        &mut self,
+        partition: &TopicPartition,
+        is_fit: impl Fn(usize) -> bool,
+    ) -> bool {
         let member = self.smallest(partition, is_fit);
         member.inspect(|member| self.assign_to(*member, partition.clone())).is_some()
     }
@@ -159,22 +181,26 @@ impl<'a> Balancer<'a> {
     fn set_fixed_aside(&mut self) {
         let mut most = vec![0; self.members.len()];
         for (topic, candidates) in &self.candidates {
-            candidates.iter().for_each(|member| most[*member] += self.topics.partition_count(topic));
+            candidates
+                .iter()
+                .for_each(|member| most[*member] += self.topics.partition_count(topic));
         }
         let takes_part = |member: usize| {
             let assigned = &self.assigned[member];
             assigned.len() < most[member]
                 || assigned.iter().any(|partition| self.is_movable(&partition.topic))
         };
-        let by_size = self.by_size.iter().filter(|(_, _, member)| takes_part(*member)).copied().collect();
+        let by_size =
+            self.by_size.iter().filter(|(_, _, member)| takes_part(*member)).copied().collect();
         self.by_size = by_size;
     }
 
     /// Moves these partitions until no movement improves the balance.
     ///
-    /// The loop terminates (behaviour consumer_90), because each move to a member with at least two fewer partitions lowers the sum of the
-    /// squares of all sizes. Only a substitute from [`PartitionMovements`] can come from a smaller member, and the number of such detours
-    /// is limited. Kafka's assignor has no limit, and can move two partitions back and forth forever.
+    /// The loop terminates (behaviour consumer_90), because each move to a member with at least two
+    /// fewer partitions lowers the sum of the squares of all sizes. Only a substitute from
+    /// [`PartitionMovements`] can come from a smaller member, and the number of such detours is
+    /// limited. Kafka's assignor has no limit, and can move two partitions back and forth forever.
     fn balance(
         &mut self,
         partitions: &[TopicPartition],
@@ -193,9 +219,11 @@ impl<'a> Balancer<'a> {
                 };
                 let improves = |from: usize, to: usize| self.size(from) > self.size(to) + 1;
                 let earlier = earlier.get(partition).copied();
-                let earlier =
-                    earlier.filter(|other| self.wants(*other, &partition.topic) && improves(owner, *other));
-                let smallest = || self.smallest(partition, |_| true).filter(|other| improves(owner, *other));
+                let earlier = earlier.filter(|other| {
+                    self.wants(*other, &partition.topic) && improves(owner, *other)
+                });
+                let smallest =
+                    || self.smallest(partition, |_| true).filter(|other| improves(owner, *other));
                 let Some(target) = earlier.or_else(smallest) else { continue };
                 let substitute = movements.partition_to_move(partition, owner, target);
                 let (moved, from) = match self.owners.get(&substitute).copied() {
@@ -217,8 +245,8 @@ impl<'a> Balancer<'a> {
 /// A movement between two members, identified by their indices.
 type Route = (usize, usize);
 
-/// Avoids unnecessary movements: if a partition of a topic has moved from A to B, and another one should move from B to A, the first one
-/// moves back instead.
+/// Avoids unnecessary movements: if a partition of a topic has moved from A to B, and another one
+/// should move from B to A, the first one moves back instead.
 #[derive(Debug, Default)]
 struct PartitionMovements {
     routes: BTreeMap<TopicPartition, Route>,
@@ -227,7 +255,12 @@ struct PartitionMovements {
 
 impl PartitionMovements {
     /// The partition to move instead of `partition`, which should move from `from` to `to`.
-    fn partition_to_move(&self, partition: &TopicPartition, from: usize, to: usize) -> TopicPartition {
+    fn partition_to_move(
+        &self,
+        partition: &TopicPartition,
+        from: usize,
+        to: usize,
+    ) -> TopicPartition {
         let origin = self.routes.get(partition).map_or(from, |route| route.0);
         let opposite = self.by_route.get(&(Arc::clone(&partition.topic), (to, origin)));
         opposite.and_then(JavaPartitionSet::first).unwrap_or(partition).clone()

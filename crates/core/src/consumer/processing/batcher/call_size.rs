@@ -1,15 +1,19 @@
 //! [`CallSize`]: limits the records in a call while a dependency fails, because the batch may be too large for it.
 //!
-//! A database that cancels a statement after a time looks like one that is down. A sink that gets 50 records at a time in daily traffic then
-//! stores nothing of a backlog, because each batch of 5,000 fails in the same way. So repeated failures halve the size, and successes
-//! double it again. After a real outage, the size has shrunk to one record, and is back at 5,000 after 13 calls.
+//! A database that cancels a statement after a time looks like one that is down. A sink that gets
+//! 50 records at a time in daily traffic then stores nothing of a backlog, because each batch of
+//! 5,000 fails in the same way. So repeated failures halve the size, and successes double it again.
+//! After a real outage, the size has shrunk to one record, and is back at 5,000 after 13 calls.
 //!
-//! If the size is the cause, doubling it fails again, and each such failure costs the database's whole timeout. So a size that fails right
-//! after it was doubled returns at once to the size that has worked, and stays there for more and more calls before the next try.
+//! If the size is the cause, doubling it fails again, and each such failure costs the database's
+//! whole timeout. So a size that fails right after it was doubled returns at once to the size that
+//! has worked, and stays there for more and more calls before the next try.
 
-/// The size is halved at this many failures in a row, and at each further one. A single failure is usually just a closed connection.
+/// The size is halved at this many failures in a row, and at each further one. A single failure is
+/// usually just a closed connection.
 const FAILURES_TO_HALVE: u32 = 3;
-/// Each failed try of a larger size multiplies the successes before the next try by this, up to the maximum.
+/// Each failed try of a larger size multiplies the successes before the next try by this, up to the
+/// maximum.
 const PATIENCE_FACTOR: u32 = 4;
 const PATIENCE_MAX: u32 = 16;
 
@@ -20,7 +24,8 @@ pub(super) struct CallSize {
     failures_in_a_row: u32,
     /// The size before the last doubling, until a larger call has ended.
     proven: Option<usize>,
-    /// The calls at the limit that have succeeded in a row, and how many of them the next doubling needs.
+    /// The calls at the limit that have succeeded in a row, and how many of them the next doubling
+    /// needs.
     successes: u32,
     patience: u32,
 }
@@ -60,7 +65,8 @@ impl CallSize {
         }
     }
 
-    /// Notes that a call with this many records has failed without blaming one. A timeout points to the size, so it needs no repetition.
+    /// Notes that a call with this many records has failed without blaming one. A timeout points to
+    /// the size, so it needs no repetition.
     pub(super) fn note_outage(&mut self, len: usize, is_timeout: bool) {
         self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         self.successes = 0;

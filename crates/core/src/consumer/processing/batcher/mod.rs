@@ -1,21 +1,28 @@
 //! [`Batcher`]: decides which records a batch handler gets, and which positions may be committed afterwards.
 //!
-//! All unfinished records form one queue, in the order in which the polls have returned them. These rules hold:
+//! All unfinished records form one queue, in the order in which the polls have returned them. These
+//! rules hold:
 //!
-//! 1. **A call gets the front of the queue,** and only one call runs at a time. So each partition keeps its order, and its finished records
-//!    are always a prefix.
-//! 2. **A position is stored only when its records are finished,** which means that a call with them has succeeded, or that their dead
-//!    letter is acknowledged. Commits contain only stored positions.
-//! 3. **The queue has at most two batches.** The open one fills until it reaches `max_records` or `max_bytes`. It is closed when the batch
-//!    before it is finished, and it is full, has waited for `max_wait`, or has records of a partition that is being drained.
-//! 4. **An outage blames no record.** The front of the queue is tried again after a backoff. The batch may be too large for the dependency, so
-//!    repeated failures and timeouts shorten the calls until successes lengthen them again (`call_size.rs`). That resets neither the backoff
+//! 1. **A call gets the front of the queue,** and only one call runs at a time. So each partition
+//!    keeps its order, and its finished records are always a prefix.
+//! 2. **A position is stored only when its records are finished,** which means that a call with
+//!    them has succeeded, or that their dead letter is acknowledged. Commits contain only stored
+//!    positions.
+//! 3. **The queue has at most two batches.** The open one fills until it reaches `max_records` or
+//!    `max_bytes`. It is closed when the batch before it is finished, and it is full, has waited
+//!    for `max_wait`, or has records of a partition that is being drained.
+//! 4. **An outage blames no record.** The front of the queue is tried again after a backoff. The
+//!    batch may be too large for the dependency, so repeated failures and timeouts shorten the
+//!    calls until successes lengthen them again (`call_size.rs`). That resets neither the backoff
 //!    nor the circuit breaker. At the limit of dead letters, every failure is an outage.
-//! 5. **Any other failure splits the batch,** and the pieces take its place in the queue. Only a record that is alone uses up attempts, and
-//!    can become a dead letter. If the error names a record, that one is cut out. Otherwise the batch is halved. For example, if only c is
-//!    bad, the calls get abcd, ab, cd, c, and after the dead letter of c, d. If the error names c, they get abcd, ab, c and d.
-//! 6. **A partition leaves the queue with all of its records,** when it is lost, when its drain times out, or when one of its records ends
-//!    the run. It is not polled again, so no later record can move its position past those that have left. A call that has some of them is
+//! 5. **Any other failure splits the batch,** and the pieces take its place in the queue. Only a
+//!    record that is alone uses up attempts, and can become a dead letter. If the error names a
+//!    record, that one is cut out. Otherwise the batch is halved. For example, if only c is bad,
+//!    the calls get abcd, ab, cd, c, and after the dead letter of c, d. If the error names c, they
+//!    get abcd, ab, c and d.
+//! 6. **A partition leaves the queue with all of its records,** when it is lost, when its drain
+//!    times out, or when one of its records ends the run. It is not polled again, so no later
+//!    record can move its position past those that have left. A call that has some of them is
 //!    cancelled first, and is then repeated with the other partitions.
 //!
 //! `model.rs` checks these rules with generated sequences of events.
@@ -47,7 +54,8 @@ use crate::time::Instant;
 pub struct BatchLimits {
     /// The number of records.
     pub max_records: usize,
-    /// The size of keys, values and headers. The record that reaches it is the last one of its batch.
+    /// The size of keys, values and headers. The record that reaches it is the last one of its
+    /// batch.
     pub max_bytes: usize,
     /// How long the first record waits for more.
     pub max_wait: Duration,
@@ -64,10 +72,12 @@ pub enum BatchAction<Position> {
     Reader(ReaderAction),
 }
 
-/// The records for one call of the handler, or the record for one write of a dead letter. Return it with [`Batcher::complete_call`].
+/// The records for one call of the handler, or the record for one write of a dead letter. Return it
+/// with [`Batcher::complete_call`].
 #[derive(Debug)]
 pub struct BatchCall<Record> {
-    /// Shared with the handler. The batcher takes the memory back unless the handler has kept a reference.
+    /// Shared with the handler. The batcher takes the memory back unless the handler has kept a
+    /// reference.
     records: Arc<Vec<Record>>,
     ranges: Vec<OffsetRange>,
     dead_letter: Option<(u32, String)>,
@@ -86,7 +96,8 @@ impl<Record> BatchCall<Record> {
         &self.ranges
     }
 
-    /// Returns the record, its number of attempts and the handler's last error, if the caller must write a dead letter.
+    /// Returns the record, its number of attempts and the handler's last error, if the caller must
+    /// write a dead letter.
     pub fn dead_letter(&self) -> Option<(&Record, u32, &str)> {
         let (attempts, message) = self.dead_letter.as_ref()?;
         Some((self.records.first()?, *attempts, message))
@@ -100,7 +111,8 @@ pub enum BatchOutcome {
     Finished,
     /// The handler has failed with this message.
     Failed(FailureOrigin, String),
-    /// The handler has failed with this message, and has blamed the record at this index of the call.
+    /// The handler has failed with this message, and has blamed the record at this index of the
+    /// call.
     BadRecord(usize, String),
     /// The handler has timed out while it waited for a dependency.
     DependencyTimedOut(String),
@@ -120,13 +132,15 @@ struct QueuedPartition {
 
 /// The decisions of a loop that calls a batch handler.
 ///
-/// In each turn, the caller passes its events, calls [`advance`](Self::advance), and polls readers while the batcher
-/// [wants records](Self::wants_records). It must run all actions before each poll, because a poll may reveal that a partition has gone back,
-/// and storing an older position afterwards would skip the new records. Then it calls `advance` again, and starts the next call.
+/// In each turn, the caller passes its events, calls [`advance`](Self::advance), and polls readers
+/// while the batcher [wants records](Self::wants_records). It must run all actions before each
+/// poll, because a poll may reveal that a partition has gone back, and storing an older position
+/// afterwards would skip the new records. Then it calls `advance` again, and starts the next call.
 pub struct Batcher<P: PolledRecords> {
     limits: BatchLimits,
     readers: ReaderSet<QueuedPartition>,
-    /// The closed batch, or the pieces into which it was split. The first one is next, or is in the running call.
+    /// The closed batch, or the pieces into which it was split. The first one is next, or is in the
+    /// running call.
     closed: VecDeque<PendingBatch<P>>,
     open: PendingBatch<P>,
     /// A poll whose records did not all fit into the open batch.
@@ -159,7 +173,8 @@ impl<P: PolledRecords> Batcher<P> {
         }
     }
 
-    /// Applies an event of the consumer. It takes effect on the records in the next [`advance`](Self::advance).
+    /// Applies an event of the consumer. It takes effect on the records in the next
+    /// [`advance`](Self::advance).
     pub fn handle_event(&mut self, event: ReaderEvent, now: Instant) {
         self.readers.handle_event(event, now, QueuedPartition::default);
     }
@@ -205,7 +220,8 @@ impl<P: PolledRecords> Batcher<P> {
         self.closed.iter_mut().chain([&mut self.open])
     }
 
-    /// Moves records from the last poll into the open batch. If their partition is no longer read, they are left to its next owner.
+    /// Moves records from the last poll into the open batch. If their partition is no longer read,
+    /// they are left to its next owner.
     fn fill(&mut self, now: Instant) {
         let Some((reader, mut polled)) = self.polled.take() else { return };
         if !self.is_reading(reader) {
@@ -241,9 +257,11 @@ impl<P: PolledRecords> Batcher<P> {
             None => self.polled = Some((reader, polled)),
             // The drain finishes the records before the error, so the commit shows its offset.
             Some(Err(error)) => self.readers.stop(Err(error), now),
-            // Transaction markers need no work, but a commit may pass them only together with the records before them.
+            // Transaction markers need no work, but a commit may pass them only together with the
+            // records before them.
             Some(Ok(position)) if has_unfinished => {
-                let mut newest_first = self.batches().rev().flat_map(|batch| batch.parts.iter_mut().rev());
+                let mut newest_first =
+                    self.batches().rev().flat_map(|batch| batch.parts.iter_mut().rev());
                 match newest_first.find(|part| part.reader == reader) {
                     Some(part) => part.position = Some(position),
                     None => bug!("the unfinished records of {reader:?} are in no batch"),
@@ -256,10 +274,12 @@ impl<P: PolledRecords> Batcher<P> {
 
 /// Calls.
 impl<P: PolledRecords> Batcher<P> {
-    /// Returns the time from which [`next_call`](Self::next_call) has a call, if no event comes first.
+    /// Returns the time from which [`next_call`](Self::next_call) has a call, if no event comes
+    /// first.
     pub fn next_call_at(&self) -> Instant {
-        let needs_flush =
-            |reader: &ReaderState<QueuedPartition>| !reader.is_reading() && reader.work.unfinished > 0;
+        let needs_flush = |reader: &ReaderState<QueuedPartition>| {
+            !reader.is_reading() && reader.work.unfinished > 0
+        };
         let due_at = match self.closed.front() {
             _ if self.is_calling => Instant::FAR_FUTURE,
             Some(batch) => batch.retry_at.unwrap_or(Instant::ORIGIN),
@@ -267,7 +287,8 @@ impl<P: PolledRecords> Batcher<P> {
             None if !self.has_room() || self.readers.iter().any(needs_flush) => Instant::ORIGIN,
             None => self.open.opened_at + self.limits.max_wait,
         };
-        let is_dead_letter = self.closed.front().is_some_and(|batch| batch.failures.dead_letter().is_some());
+        let is_dead_letter =
+            self.closed.front().is_some_and(|batch| batch.failures.dead_letter().is_some());
         if is_dead_letter { due_at } else { due_at.max(self.policy.breaker.next_call_at()) }
     }
 
@@ -295,7 +316,8 @@ impl<P: PolledRecords> Batcher<P> {
         Some(BatchCall { records, ranges, dead_letter, is_shortened })
     }
 
-    /// Splits the first piece of the queue before the record with this index. Returns false if one of the two pieces would be empty.
+    /// Splits the first piece of the queue before the record with this index. Returns false if one
+    /// of the two pieces would be empty.
     fn split_front(&mut self, index: usize) -> bool {
         let Some(batch) = self.closed.front_mut() else {
             bug!("there is no closed batch to split");
@@ -342,7 +364,9 @@ impl<P: PolledRecords> Batcher<P> {
         P::Record: Clone,
     {
         (self.is_calling, self.totals.in_work) = (false, 0);
-        let Some(batch) = self.closed.front_mut() else { return bug!("a call has ended without a batch") };
+        let Some(batch) = self.closed.front_mut() else {
+            return bug!("a call has ended without a batch");
+        };
         let Some(first) = call.ranges.first() else { return bug!("a call had no records") };
         batch.records = Arc::unwrap_or_clone(call.records);
         let len = batch.records.len();
@@ -354,7 +378,8 @@ impl<P: PolledRecords> Batcher<P> {
             BatchOutcome::Finished => return self.finish_front(),
             BatchOutcome::Cancelled => return,
             BatchOutcome::NotWritten(error) => {
-                let step = self.policy.note_failed_write(&mut batch.failures, first_record, error, now);
+                let step =
+                    self.policy.note_failed_write(&mut batch.failures, first_record, error, now);
                 return self.apply_step(step, now);
             }
             BatchOutcome::Failed(origin, error) => (origin, error),
@@ -369,16 +394,22 @@ impl<P: PolledRecords> Batcher<P> {
         };
 
         if self.policy.is_outage(&batch.failures, origin) {
-            let retry_at = self.policy.note_outage(&mut batch.failures, &call.ranges, origin, &error, now);
+            let retry_at =
+                self.policy.note_outage(&mut batch.failures, &call.ranges, origin, &error, now);
             batch.retry_at = Some(retry_at);
-            self.shorten_calls(len, is_timeout || origin == FailureOrigin::Stall, call.is_shortened);
+            self.shorten_calls(
+                len,
+                is_timeout || origin == FailureOrigin::Stall,
+                call.is_shortened,
+            );
         } else if len > 1 && origin != FailureOrigin::EndedProducer {
             tracing::info!(%error, "a handler failed: splitting its batch of {len} records");
             self.policy.note_blame(&mut batch.failures, &error, now);
             batch.retry_at = Some(now);
 
-            // A named record is not condemned at once, but gets a call of its own after the records before it. So the finished records
-            // remain a prefix, and a handler that names the wrong record, or one that only conflicts with its neighbour, loses nothing.
+            // A named record is not condemned at once, but gets a call of its own after the records
+            // before it. So the finished records remain a prefix, and a handler that names the
+            // wrong record, or one that only conflicts with its neighbour, loses nothing.
             if let Some(index) = bad_index {
                 self.split_front(index + 1);
                 self.split_front(index);
@@ -386,7 +417,8 @@ impl<P: PolledRecords> Batcher<P> {
                 self.split_front(len / 2);
             }
         } else {
-            let step = self.policy.note_failure(&mut batch.failures, first_record, origin, &error, now);
+            let step =
+                self.policy.note_failure(&mut batch.failures, first_record, origin, &error, now);
             self.apply_step(step, now);
         }
     }
@@ -397,12 +429,14 @@ impl<P: PolledRecords> Batcher<P> {
         let limit = self.call_size.limit();
         if limit < len {
             tracing::info!(
-                "a batch of {len} records may be too large for its dependency: retrying with {limit}"
+                "a batch of {len} records may be too large for its dependency: retrying with \
+                 {limit}"
             );
         }
 
-        // Put the records back, or each halving would leave a fragment that needs a small call after the outage. A single record stays
-        // alone, because it may have used attempts, which no other record must inherit.
+        // Put the records back, or each halving would leave a fragment that needs a small call
+        // after the outage. A single record stays alone, because it may have used attempts, which
+        // no other record must inherit.
         if was_shortened
             && len > 1
             && let Some(rest) = self.closed.remove(1)
@@ -414,7 +448,9 @@ impl<P: PolledRecords> Batcher<P> {
 
     /// Applies the policy's decision to the first piece of the queue.
     fn apply_step(&mut self, step: FailureStep, now: Instant) {
-        let Some(batch) = self.closed.front_mut() else { return bug!("a call has failed without a batch") };
+        let Some(batch) = self.closed.front_mut() else {
+            return bug!("a call has failed without a batch");
+        };
         match step {
             FailureStep::RetryAt(at) => batch.retry_at = Some(at),
             // The other partitions are still flushed, as in any shutdown.
@@ -427,7 +463,9 @@ impl<P: PolledRecords> Batcher<P> {
     }
 
     fn finish_front(&mut self) {
-        let Some(mut batch) = self.closed.pop_front() else { return bug!("a call has finished no batch") };
+        let Some(mut batch) = self.closed.pop_front() else {
+            return bug!("a call has finished no batch");
+        };
         if batch.failures.dead_letter().is_some() {
             self.totals.dead_letters += 1;
         } else {
@@ -442,7 +480,8 @@ impl<P: PolledRecords> Batcher<P> {
                 continue;
             };
             reader.work.unfinished -= part.len;
-            self.actions.extend(part.position.map(|position| BatchAction::Store(part.reader, position)));
+            self.actions
+                .extend(part.position.map(|position| BatchAction::Store(part.reader, position)));
         }
         if batch.records.capacity() > self.spare.capacity() {
             batch.records.clear();
@@ -465,7 +504,8 @@ impl<P: PolledRecords> Batcher<P> {
     pub fn advance(&mut self, now: Instant) {
         self.fill(now);
         for id in self.readers.ids() {
-            let Some(reader) = self.readers.get_mut(id).filter(|reader| !reader.is_reading()) else {
+            let Some(reader) = self.readers.get_mut(id).filter(|reader| !reader.is_reading())
+            else {
                 continue;
             };
             let (deadline, unfinished) = (reader.drain_deadline(), reader.work.unfinished);
@@ -473,7 +513,8 @@ impl<P: PolledRecords> Batcher<P> {
                 if deadline.is_some_and(|deadline| now < deadline) {
                     continue;
                 }
-                // The partition is lost, or its drain has timed out. No other member may begin with it while our call still has its records.
+                // The partition is lost, or its drain has timed out. No other member may begin with
+                // it while our call still has its records.
                 let running = self.closed.front().filter(|_| self.is_calling);
                 if running.is_some_and(|batch| batch.parts.iter().any(|part| part.reader == id)) {
                     return self.actions.push_back(BatchAction::CancelCall);
@@ -493,10 +534,15 @@ impl<P: PolledRecords> Batcher<P> {
         self.actions.pop_front()
     }
 
-    /// Returns when the next turn is due. It leaves out a call that is due already, which the caller may have a reason to hold back.
+    /// Returns when the next turn is due. It leaves out a call that is due already, which the
+    /// caller may have a reason to hold back.
     pub fn next_timeout(&self, now: Instant) -> Instant {
         let call_at = self.next_call_at();
-        if call_at > now { call_at.min(self.readers.next_timeout()) } else { self.readers.next_timeout() }
+        if call_at > now {
+            call_at.min(self.readers.next_timeout())
+        } else {
+            self.readers.next_timeout()
+        }
     }
 
     /// Returns the result of the run when all partitions are committed or given up.

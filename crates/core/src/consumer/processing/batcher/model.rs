@@ -1,4 +1,5 @@
-//! Plays generated events against a [`Batcher`], and checks its rules with a model that keeps the books for each single record.
+//! Plays generated events against a [`Batcher`], and checks its rules with a model that keeps the
+//! books for each single record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -9,7 +10,9 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::backoff::ExponentialBackoff;
 use crate::cluster::TopicPartition;
-use crate::consumer::processing::{CallLimits, FailureRules, GroupContact, ProcessorState, ProcessorWatch};
+use crate::consumer::processing::{
+    CallLimits, FailureRules, GroupContact, ProcessorState, ProcessorWatch,
+};
 use crate::error::ErrorKind;
 
 const SEEDS: Range<u64> = 0..1_500;
@@ -84,7 +87,8 @@ struct Play {
     call: Option<BatchCall<TestRecord>>,
     /// The records of the last call that has failed, and how many of them the next call must get.
     expected: Option<(Vec<TestRecord>, RangeInclusive<usize>)>,
-    /// The attempts that each record has used while it was alone, and whether one of its errors was permanent.
+    /// The attempts that each record has used while it was alone, and whether one of its errors was
+    /// permanent.
     attempts: BTreeMap<usize, (u32, bool)>,
     rules: FailureRules,
     watch: Arc<ProcessorWatch>,
@@ -148,7 +152,8 @@ impl Play {
         let partition = TopicPartition::new("t", reader.0.try_into().unwrap());
         // A partition that arrives during the shutdown is never read, and so needs no commit.
         let has_last_commit = self.batcher.readers.is_stopping();
-        self.partitions.insert(reader, ModelPartition { has_last_commit, ..ModelPartition::default() });
+        self.partitions
+            .insert(reader, ModelPartition { has_last_commit, ..ModelPartition::default() });
         self.batcher.handle_event(ReaderEvent::Assigned(reader, partition), self.now);
     }
 
@@ -158,7 +163,8 @@ impl Play {
         }
     }
 
-    /// Each size is a record, and None is an offset without one. Returns false if the batcher does not want the poll.
+    /// Each size is a record, and None is an offset without one. Returns false if the batcher does
+    /// not want the poll.
     fn poll(&mut self, reader: ReaderId, from: i64, sizes: &[Option<usize>]) -> bool {
         self.advance();
         if !self.batcher.wants_records() || !self.batcher.is_reading(reader) {
@@ -177,7 +183,8 @@ impl Play {
             records.push(Ok(record));
         }
         partition.polled_until = from + i64::try_from(sizes.len()).unwrap();
-        let polled = TestPoll { offsets: from..partition.polled_until, records: records.into_iter() };
+        let polled =
+            TestPoll { offsets: from..partition.polled_until, records: records.into_iter() };
         self.batcher.add_records(reader, Ok(polled), self.now);
         true
     }
@@ -211,7 +218,8 @@ impl Play {
     /// Whether the partition is lost, or its drain has timed out.
     fn is_gone(&self, reader: ReaderId) -> bool {
         self.partitions.get(&reader).is_none_or(|partition| {
-            partition.is_lost || partition.draining_since.is_some_and(|since| self.now >= since + DRAIN)
+            partition.is_lost
+                || partition.draining_since.is_some_and(|since| self.now >= since + DRAIN)
         })
     }
 
@@ -219,7 +227,9 @@ impl Play {
         let partition = self.partitions.get_mut(&reader).unwrap();
         assert!(!partition.has_last_commit, "stored after the last commit");
         assert!(offset <= partition.polled_until, "stored an offset that is delivered again");
-        for record in partition.unfinished.iter().filter(|record| record.id >= partition.current_from) {
+        for record in
+            partition.unfinished.iter().filter(|record| record.id >= partition.current_from)
+        {
             assert!(offset <= record.offset, "stored {offset} past the unfinished {record:?}");
         }
         partition.stored = Some(offset);
@@ -248,10 +258,14 @@ impl Play {
         assert!(self.call.is_none(), "two calls run");
         let records = call.records();
         let bytes: usize = records.iter().rev().skip(1).map(|record| record.bytes).sum();
-        assert!((1..=self.limits.max_records).contains(&records.len()) && bytes < self.limits.max_bytes);
+        assert!(
+            (1..=self.limits.max_records).contains(&records.len()) && bytes < self.limits.max_bytes
+        );
         for reader in BTreeSet::from_iter(records.iter().map(|record| record.reader)) {
-            let (own, partition) =
-                (records.iter().filter(|record| record.reader == reader), &self.partitions[&reader]);
+            let (own, partition) = (
+                records.iter().filter(|record| record.reader == reader),
+                &self.partitions[&reader],
+            );
             assert!(
                 !self.is_gone(reader) && !partition.has_last_commit,
                 "called for a partition that is gone"
@@ -261,7 +275,8 @@ impl Play {
 
             let offsets = Vec::from_iter(own.map(|record| record.offset));
             let partition = TopicPartition::new("t", reader.0.try_into().unwrap());
-            let range = OffsetRange { partition, first: offsets[0], last: offsets[offsets.len() - 1] };
+            let range =
+                OffsetRange { partition, first: offsets[0], last: offsets[offsets.len() - 1] };
             assert!(call.ranges().contains(&range), "{:?} for {records:?}", call.ranges());
         }
         if let Some((failed, lens)) = self.expected.take()
@@ -272,16 +287,21 @@ impl Play {
                 "{records:?} after {failed:?}"
             );
         }
-        let (attempts, is_permanent) = self.attempts.get(&records[0].id).copied().unwrap_or_default();
+        let (attempts, is_permanent) =
+            self.attempts.get(&records[0].id).copied().unwrap_or_default();
         let is_exhausted = is_permanent || attempts >= ATTEMPTS;
-        assert_eq!(call.dead_letter().map(|(_, attempts, _)| attempts), is_exhausted.then_some(attempts));
+        assert_eq!(
+            call.dead_letter().map(|(_, attempts, _)| attempts),
+            is_exhausted.then_some(attempts)
+        );
         assert!(!is_exhausted || records.len() == 1);
         let offsets = records.iter().map(|record| record.offset).collect();
         self.call = Some(call);
         Some(offsets)
     }
 
-    /// Applies the rules to the outcome of a call. Returns how many of its records the next call must get, unless they are finished.
+    /// Applies the rules to the outcome of a call. Returns how many of its records the next call
+    /// must get, unless they are finished.
     fn judge(
         &mut self,
         call: &BatchCall<TestRecord>,
@@ -310,10 +330,11 @@ impl Play {
             }
         };
 
-        if matches!(origin, FailureOrigin::Dependency | FailureOrigin::Stall) || self.is_at_limit() {
+        if matches!(origin, FailureOrigin::Dependency | FailureOrigin::Stall) || self.is_at_limit()
+        {
             self.outages_in_a_row += 1;
-            let is_timeout =
-                origin == FailureOrigin::Stall || matches!(outcome, BatchOutcome::DependencyTimedOut(_));
+            let is_timeout = origin == FailureOrigin::Stall
+                || matches!(outcome, BatchOutcome::DependencyTimedOut(_));
             let must_shrink = is_timeout || self.outages_in_a_row >= 3;
             let lens = match (must_shrink, self.may_be_shortened) {
                 (false, false) => len..=len,
@@ -331,7 +352,8 @@ impl Play {
             *attempts += 1;
             *is_permanent = origin == FailureOrigin::Record;
             let is_exhausted = *is_permanent || *attempts >= ATTEMPTS;
-            self.dead_letters_in_a_row += u32::from(is_exhausted && self.rules.dead_letter_topic.is_some());
+            self.dead_letters_in_a_row +=
+                u32::from(is_exhausted && self.rules.dead_letter_topic.is_some());
         }
         let next_len = named.map_or(half, |index| index.max(1));
         Some(next_len..=next_len)
@@ -350,7 +372,9 @@ impl Play {
             | BatchOutcome::BadRecord(..) => {
                 self.is_at_limit().then_some(ProcessorState::WaitingForDependency)
             }
-            BatchOutcome::Finished if self.batcher.totals.in_work > 0 => Some(ProcessorState::Working),
+            BatchOutcome::Finished if self.batcher.totals.in_work > 0 => {
+                Some(ProcessorState::Working)
+            }
             _ => None,
         }
     }
@@ -360,7 +384,11 @@ impl Play {
         let state = self.state_after(&outcome);
         self.expected = self.judge(&call, &outcome).map(|lens| (call.records().to_vec(), lens));
         self.batcher.complete_call(call, outcome, self.now);
-        assert!(state.is_none_or(|state| state == self.state()), "{:?}", self.watch.status(self.now));
+        assert!(
+            state.is_none_or(|state| state == self.state()),
+            "{:?}",
+            self.watch.status(self.now)
+        );
 
         if self.batcher.readers.is_stopping() {
             // The failed records may have ended the run.
@@ -411,9 +439,9 @@ impl Play {
             5 if is_dead_letter => {
                 BatchOutcome::NotWritten(Error::new(ErrorKind::RecordTooLarge, "too large"))
             }
-            _ if is_dead_letter => {
-                BatchOutcome::NotWritten(Error::new(ErrorKind::Timeout, "no leader").retriable(true))
-            }
+            _ if is_dead_letter => BatchOutcome::NotWritten(
+                Error::new(ErrorKind::Timeout, "no leader").retriable(true),
+            ),
             5 => failed(FailureOrigin::Unknown),
             6 => failed(FailureOrigin::Record),
             7 | 8 => failed(FailureOrigin::Dependency),
@@ -423,7 +451,8 @@ impl Play {
         }
     }
 
-    /// Runs calls with these outcomes, and follows the batcher's timeouts, until it has no records. Returns the offsets of the calls.
+    /// Runs calls with these outcomes, and follows the batcher's timeouts, until it has no records.
+    /// Returns the offsets of the calls.
     fn run_calls(
         &mut self,
         mut outcome: impl FnMut(&BatchCall<TestRecord>) -> BatchOutcome,
@@ -513,9 +542,11 @@ fn batches_03_generated_events_keep_the_rules_and_each_shutdown_ends_in_time() {
 
 #[test]
 fn batches_01_batch_ends_at_its_records_its_bytes_or_its_wait() {
-    for (sizes, len, wait) in
-        [([1, 1, 1], 3, DRAIN * 5), ([50, 49, 1], 3, Duration::ZERO), ([50, 50, 1], 2, Duration::ZERO)]
-    {
+    for (sizes, len, wait) in [
+        ([1, 1, 1], 3, DRAIN * 5),
+        ([50, 49, 1], 3, Duration::ZERO),
+        ([50, 50, 1], 2, Duration::ZERO),
+    ] {
         let mut play = with_records(0, true);
         play.now += PAUSE;
         assert!(play.poll(ReaderId(0), 0, &sizes.map(Some)));
@@ -599,7 +630,11 @@ fn batches_05_backlog_is_stored_if_large_calls_always_fail() {
         let counts = play.batcher.counts();
         assert_eq!((counts.successes, counts.dead_letters), (20_000, 0), "{largest}");
         let failures = calls.iter().filter(|call| call.len() > largest).count();
-        assert!(failures <= 10 + calls.len() / 16, "{largest}: {failures} of {} calls failed", calls.len());
+        assert!(
+            failures <= 10 + calls.len() / 16,
+            "{largest}: {failures} of {} calls failed",
+            calls.len()
+        );
         assert!(calls.len() <= 20 + 3 * 20_000 / largest, "{largest}: {} calls", calls.len());
     }
 }
@@ -609,17 +644,19 @@ fn batches_12_named_records_are_cut_out_without_a_search() {
     const BAD: [i64; 3] = [0, 2_500, 4_999];
     let mut play = with_backlog(5_000, 5_000, rules(true));
     let mut stored = Vec::new();
-    let calls =
-        play.run_calls(|call| match call.records().iter().position(|record| BAD.contains(&record.offset)) {
+    let calls = play.run_calls(|call| {
+        match call.records().iter().position(|record| BAD.contains(&record.offset)) {
             Some(_) if call.dead_letter().is_some() => BatchOutcome::Finished,
             Some(index) => BatchOutcome::BadRecord(index, "no money".into()),
             None => {
                 stored.push(call.records().len());
                 BatchOutcome::Finished
             }
-        });
+        }
+    });
 
-    // Each bad record costs the call that names it, one call alone, and the write of its dead letter.
+    // Each bad record costs the call that names it, one call alone, and the write of its dead
+    // letter.
     assert_eq!((stored, calls.len()), (vec![2_499, 2_498], 2 + 3 * BAD.len()));
     assert_eq!(play.batcher.counts().dead_letters, 3);
 }
@@ -654,8 +691,14 @@ fn processor_25_outage_shows_after_a_second_and_ends_with_its_records() {
     play.start_call();
     play.complete(failed(FailureOrigin::Dependency));
     let status = play.watch.status(play.now);
-    assert_eq!((status.state, status.since), (ProcessorState::WaitingForDependency, Instant::ORIGIN));
-    assert!(status.reason.ends_with("the call for offsets 0 to 3 of t-0 failed: no money"), "{status:?}");
+    assert_eq!(
+        (status.state, status.since),
+        (ProcessorState::WaitingForDependency, Instant::ORIGIN)
+    );
+    assert!(
+        status.reason.ends_with("the call for offsets 0 to 3 of t-0 failed: no money"),
+        "{status:?}"
+    );
 
     play.partitions.get_mut(&ReaderId(0)).unwrap().is_lost = true;
     play.batcher.handle_event(ReaderEvent::Lost(ReaderId(0)), play.now);
@@ -663,7 +706,8 @@ fn processor_25_outage_shows_after_a_second_and_ends_with_its_records() {
     assert_eq!(play.state(), ProcessorState::Working);
 }
 
-/// Each record needs a second to use up its attempts, so the limit of dead letters would be far away.
+/// Each record needs a second to use up its attempts, so the limit of dead letters would be far
+/// away.
 #[test]
 fn processor_25_calls_that_all_fail_show_after_ten_seconds_and_until_they_stop() {
     let backoff = ExponentialBackoff::new(Duration::from_secs(1), Duration::from_secs(1));
@@ -673,7 +717,11 @@ fn processor_25_calls_that_all_fail_show_after_ten_seconds_and_until_they_stop()
         play.now = play.now.max(play.batcher.next_call_at());
         play.start_call();
         let is_dead_letter = play.call.as_ref().is_some_and(|call| call.dead_letter().is_some());
-        play.complete(if is_dead_letter { BatchOutcome::Finished } else { failed(FailureOrigin::Unknown) });
+        play.complete(if is_dead_letter {
+            BatchOutcome::Finished
+        } else {
+            failed(FailureOrigin::Unknown)
+        });
 
         calls += 1;
         let is_waiting = play.state() == ProcessorState::WaitingForDependency;
@@ -716,7 +764,9 @@ fn processor_25_rare_records_that_all_become_dead_letters_show() {
 
 #[test]
 fn batches_06_halving_finds_the_bad_record() {
-    for (origin, calls_alone) in [(FailureOrigin::Record, 1), (FailureOrigin::Unknown, ATTEMPTS as usize)] {
+    for (origin, calls_alone) in
+        [(FailureOrigin::Record, 1), (FailureOrigin::Unknown, ATTEMPTS as usize)]
+    {
         let mut play = with_records(4, true);
         let calls = play.run_calls(|call| {
             let has_bad_record = call.records().iter().any(|record| record.offset == 2);

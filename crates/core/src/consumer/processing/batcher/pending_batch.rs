@@ -8,7 +8,8 @@ use crate::consumer::processing::reader_set::ReaderId;
 use crate::error::Result;
 use crate::time::Instant;
 
-/// The records that one poll of a partition has returned. They are decoded only when a batch has room for them.
+/// The records that one poll of a partition has returned. They are decoded only when a batch has
+/// room for them.
 pub trait PolledRecords {
     /// A decoded record.
     type Record;
@@ -21,7 +22,8 @@ pub trait PolledRecords {
     /// Decodes the next record. After an error, the partition has stopped.
     fn next_record(&mut self) -> Option<Result<Self::Record>>;
 
-    /// Returns the position after the poll. Transaction markers can lie between its last record and that position.
+    /// Returns the position after the poll. Transaction markers can lie between its last record and
+    /// that position.
     fn end_position(&self) -> Self::Position;
 
     /// Returns the position after a record. Its offset is that of the record plus one.
@@ -34,15 +36,16 @@ pub trait PolledRecords {
     fn size_of(record: &Self::Record) -> usize;
 }
 
-/// One or more neighbouring records of a batch that come from the same poll. Keeping the books for each of these, and not for each record,
-/// is what makes a batch cheap.
+/// One or more neighbouring records of a batch that come from the same poll. Keeping the books for
+/// each of these, and not for each record, is what makes a batch cheap.
 #[derive(Clone, Copy)]
 pub(super) struct PollPart<Position> {
     pub(super) reader: ReaderId,
     pub(super) len: usize,
     /// The position to store when these records are finished.
     pub(super) position: Option<Position>,
-    /// Whether the partition has gone back to before these records, so that their own offsets must not be stored.
+    /// Whether the partition has gone back to before these records, so that their own offsets must
+    /// not be stored.
     is_superseded: bool,
 }
 
@@ -51,7 +54,8 @@ pub(super) struct PendingBatch<P: PolledRecords> {
     pub(super) records: Vec<P::Record>,
     /// Describes `records`, in the same order.
     pub(super) parts: Vec<PollPart<P::Position>>,
-    /// The size of the records. Only the batch that is filling needs it, so splitting does not update it.
+    /// The size of the records. Only the batch that is filling needs it, so splitting does not
+    /// update it.
     pub(super) bytes: usize,
     /// When its first record has entered.
     pub(super) opened_at: Instant,
@@ -85,10 +89,12 @@ impl<P: PolledRecords> PendingBatch<P> {
         self.parts.push(PollPart { reader, len, position, is_superseded: false });
     }
 
-    /// Notes that a partition delivers its records again from this offset on, after a seek back, a truncation or a reset.
+    /// Notes that a partition delivers its records again from this offset on, after a seek back, a
+    /// truncation or a reset.
     ///
-    /// Suppose that the records 0 to 9 wait here, the log is truncated to 5, and new records arrive from 5 on. When the old records are
-    /// finished, storing 10 would skip the new ones after a crash. So the old records store nothing, and the new ones move the position.
+    /// Suppose that the records 0 to 9 wait here, the log is truncated to 5, and new records arrive
+    /// from 5 on. When the old records are finished, storing 10 would skip the new ones after a
+    /// crash. So the old records store nothing, and the new ones move the position.
     pub(super) fn supersede(&mut self, reader: ReaderId, from: i64) {
         for part in self.parts.iter_mut().filter(|part| part.reader == reader) {
             if part.position.take_if(|position| P::offset_of(*position) > from).is_some() {
@@ -97,10 +103,12 @@ impl<P: PolledRecords> PendingBatch<P> {
         }
     }
 
-    /// Keeps the records before this index and the failures, and returns the other records. Neither piece may be empty.
+    /// Keeps the records before this index and the failures, and returns the other records. Neither
+    /// piece may be empty.
     pub(super) fn split_off(&mut self, middle: usize) -> Self {
         let records = self.records.split_off(middle);
-        let mut second = Self { records, opened_at: self.opened_at, retry_at: self.retry_at, ..Self::new() };
+        let mut second =
+            Self { records, opened_at: self.opened_at, retry_at: self.retry_at, ..Self::new() };
         let mut start = 0;
         for part in std::mem::take(&mut self.parts) {
             let end = start + part.len;
@@ -109,8 +117,11 @@ impl<P: PolledRecords> PendingBatch<P> {
             } else if start >= middle {
                 second.parts.push(part);
             } else {
-                let position =
-                    if part.is_superseded { None } else { self.records.last().map(P::position_after) };
+                let position = if part.is_superseded {
+                    None
+                } else {
+                    self.records.last().map(P::position_after)
+                };
                 self.parts.push(PollPart { len: middle - start, position, ..part });
                 second.parts.push(PollPart { len: end - middle, ..part });
             }
@@ -125,12 +136,14 @@ impl<P: PolledRecords> PendingBatch<P> {
         self.parts.append(&mut rest.parts);
     }
 
-    /// Removes the records of a partition. No call may have the batch, unless it has none of these records.
+    /// Removes the records of a partition. No call may have the batch, unless it has none of these
+    /// records.
     pub(super) fn remove_reader(&mut self, reader: ReaderId) {
         if self.parts.iter().all(|part| part.reader != reader) {
             return;
         }
-        let mut readers = self.parts.iter().flat_map(|part| std::iter::repeat_n(part.reader, part.len));
+        let mut readers =
+            self.parts.iter().flat_map(|part| std::iter::repeat_n(part.reader, part.len));
         self.records.retain(move |_| readers.next() != Some(reader));
         self.parts.retain(|part| part.reader != reader);
         self.bytes = self.records.iter().map(P::size_of).sum();

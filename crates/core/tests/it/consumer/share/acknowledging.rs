@@ -85,7 +85,10 @@ fn share_10_commit_has_a_result_for_each_partition() {
     let (mut worker, records) = Worker::holding_of_two_brokers();
     worker.script().acknowledge_errors.insert(1, ErrorCode::INVALID_RECORD_STATE);
     records.iter().for_each(|record| worker.handle.acknowledge(record, Accept));
-    assert_eq!(worker.commit(ms(5)), [Ok(()), Err((Some(ErrorCode::INVALID_RECORD_STATE), vec![10..=10]))]);
+    assert_eq!(
+        worker.commit(ms(5)),
+        [Ok(()), Err((Some(ErrorCode::INVALID_RECORD_STATE), vec![10..=10]))]
+    );
 }
 
 #[test]
@@ -172,7 +175,12 @@ fn share_46_silent_broker_does_not_delay_the_close_of_others() {
     records.iter().for_each(|record| worker.handle.acknowledge(record, Accept));
     worker.close(ms(100));
     assert_eq!(worker.commit(ms(0)), [Err((None, vec![0..=0])), Ok(())]);
-    assert!(worker.sent::<ShareAcknowledgeRequest>().iter().any(|request| request.share_session_epoch == -1));
+    assert!(
+        worker
+            .sent::<ShareAcknowledgeRequest>()
+            .iter()
+            .any(|request| request.share_session_epoch == -1)
+    );
 }
 
 /// Brokers refuse a request with overlapping batches.

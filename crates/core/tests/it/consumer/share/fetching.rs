@@ -29,8 +29,11 @@ fn share_04_locked_offsets_without_a_record_are_gaps() {
 
 /// Returns the most fetches that were ahead of the application, when three brokers have a backlog.
 fn most_fetches_ahead(mode: &str, time_per_poll: Duration) -> usize {
-    let mut worker = Worker::new(&[1, 2, 3], &[("max.poll.records", "2"), ("share.acquire.mode", mode)]);
-    (0..60).for_each(|n| worker.offer(n % 3 + 1, locked(n % 3, i64::from(n) * 2..i64::from(n) * 2 + 2)));
+    let mut worker =
+        Worker::new(&[1, 2, 3], &[("max.poll.records", "2"), ("share.acquire.mode", mode)]);
+    (0..60).for_each(|n| {
+        worker.offer(n % 3 + 1, locked(n % 3, i64::from(n) * 2..i64::from(n) * 2 + 2))
+    });
     let mut read = [0; 3];
     let ahead = (1..=9).map(|polls| {
         let records = worker.poll().expect("records");
@@ -71,7 +74,8 @@ fn with_an_unread_record() -> Worker {
     let mut worker = Worker::new(&[1], &[]);
     worker.offer(1, locked(0, 0..1));
     worker.handle.begin_poll(worker.harness.now).expect("subscribed");
-    let polled = worker.handle.poll_records(&mut Context::from_waker(Waker::noop()), worker.harness.now);
+    let polled =
+        worker.handle.poll_records(&mut Context::from_waker(Waker::noop()), worker.harness.now);
     assert!(polled.is_pending());
     worker.harness.advance(secs(1));
     worker.handle.end_poll(worker.harness.now);
@@ -106,7 +110,10 @@ fn share_06_unreadable_batch_is_rejected_or_released() {
         damaged[BATCH_HEADER_LEN] = 0xff;
         let records = [batch(0, 0), damaged, batch(2, 0)].concat().into();
         let mut worker = Worker::new(&[1], &[("check.crcs", check_crcs)]);
-        assert_eq!(offsets(&worker.receive(1, PartitionData { records, ..locked(0, 0..3) })), [0, 2]);
+        assert_eq!(
+            offsets(&worker.receive(1, PartitionData { records, ..locked(0, 0..3) })),
+            [0, 2]
+        );
         assert_eq!(worker.script().acknowledged, [(1, 1, kind)]);
         assert!(worker.poll().unwrap_err().to_string().starts_with("t-0 at offset 1"));
     }
@@ -136,7 +143,11 @@ fn share_50_empty_batch_and_absurd_ranges_do_no_harm() {
     let mut worker = Worker::new(&[1], &[("check.crcs", "false")]);
     worker.offer(
         1,
-        PartitionData { records: empty.into(), acquired_records: ranges.into(), ..Default::default() },
+        PartitionData {
+            records: empty.into(),
+            acquired_records: ranges.into(),
+            ..Default::default()
+        },
     );
     worker.poll_nothing();
     assert_eq!(worker.script().acknowledged, [(0, 1 << 60, Gap)]);

@@ -9,7 +9,10 @@ fn share_01_member_joins_with_its_own_id_and_leaves() {
     worker.handle.subscribe([].into());
     worker.harness.advance(secs(5));
     let first = worker.sent::<ShareGroupHeartbeatRequest>().remove(0);
-    assert_eq!((first.member_id.len(), first.subscribed_topic_names), (22, Some(vec!["t".to_owned()])));
+    assert_eq!(
+        (first.member_id.len(), first.subscribed_topic_names),
+        (22, Some(vec!["t".to_owned()]))
+    );
     assert_eq!(worker.member_epochs(), [0, 1, -1]);
     assert!(worker.poll().unwrap_err().to_string().contains("has no subscription"));
 }
@@ -29,7 +32,10 @@ fn share_02_fenced_member_joins_again_with_the_same_id() {
 #[test]
 fn share_48_group_of_another_type_is_named_in_the_error() {
     let mut worker = Worker::new(&[1], &[]);
-    worker.script().refusals.push_back((ApiKey::ShareGroupHeartbeat, ErrorCode::GROUP_ID_NOT_FOUND));
+    worker
+        .script()
+        .refusals
+        .push_back((ApiKey::ShareGroupHeartbeat, ErrorCode::GROUP_ID_NOT_FOUND));
     let error = worker.poll().unwrap_err().to_string();
     assert!(error.contains("a group of another type"), "{error}");
     assert_eq!(worker.receive(1, locked(0, 0..1)).len(), 1, "the next poll joins again");

@@ -89,7 +89,8 @@ impl Worker {
         let deadline = self.harness.now + secs(3);
         self.handle.begin_poll(self.harness.now)?;
         let outcome = loop {
-            let polled = self.handle.poll_records(&mut Context::from_waker(Waker::noop()), self.harness.now);
+            let polled =
+                self.handle.poll_records(&mut Context::from_waker(Waker::noop()), self.harness.now);
             self.harness.poll();
             match polled {
                 Poll::Ready(outcome) => break outcome.expect("not closed"),
@@ -136,8 +137,11 @@ impl Worker {
 
     /// The epochs in the heartbeats, without repetitions.
     fn member_epochs(&self) -> Vec<i32> {
-        let mut epochs: Vec<_> =
-            self.sent::<ShareGroupHeartbeatRequest>().iter().map(|sent| sent.member_epoch).collect();
+        let mut epochs: Vec<_> = self
+            .sent::<ShareGroupHeartbeatRequest>()
+            .iter()
+            .map(|sent| sent.member_epoch)
+            .collect();
         epochs.dedup();
         epochs
     }

@@ -5,13 +5,18 @@ use super::*;
 /// The named and the forgotten partitions of the fetches that have any.
 fn changes(worker: &Worker) -> Vec<(Vec<i32>, Vec<i32>)> {
     let all = worker.sent::<ShareFetchRequest>().into_iter().map(|request| {
-        let named = request.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.partition_index);
+        let named = request
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|one| one.partition_index);
         (
             named.collect(),
             request.forgotten_topics_data.into_iter().flat_map(|topic| topic.partitions).collect(),
         )
     });
-    all.filter(|(named, forgotten): &(Vec<i32>, Vec<i32>)| named.len() + forgotten.len() > 0).collect()
+    all.filter(|(named, forgotten): &(Vec<i32>, Vec<i32>)| named.len() + forgotten.len() > 0)
+        .collect()
 }
 
 #[test]
@@ -23,7 +28,9 @@ fn share_14_epochs_count_up_and_only_changes_are_sent() {
     }
     assert_eq!(changes(&worker), [(vec![0, 1], vec![]), (vec![2], vec![0])]);
     assert!(
-        (0..).zip(worker.sent::<ShareFetchRequest>()).all(|(epoch, sent)| sent.share_session_epoch == epoch)
+        (0..)
+            .zip(worker.sent::<ShareFetchRequest>())
+            .all(|(epoch, sent)| sent.share_session_epoch == epoch)
     );
 }
 
@@ -35,7 +42,10 @@ fn share_14_lost_session_begins_without_acknowledgements() {
         worker.poll_nothing();
         let opening = worker.sent::<ShareFetchRequest>().remove(2);
         assert_eq!(
-            (opening.share_session_epoch, opening.topics[0].partitions[0].acknowledgement_batches.len()),
+            (
+                opening.share_session_epoch,
+                opening.topics[0].partitions[0].acknowledgement_batches.len()
+            ),
             (0, 0)
         );
         assert_eq!(worker.commit(ms(0)), [Err((Some(code), vec![0..=0]))]);
@@ -73,7 +83,11 @@ fn share_16_silent_leader_delays_nothing_and_is_replaced() {
     assert_eq!(offsets(&worker.receive(3, locked(0, 0..1))), [0]);
     assert!(record.is_lost(worker.harness.now));
     let fetches = worker.harness.peer.asked(ApiKey::ShareFetch);
-    assert_eq!(fetches.iter().filter(|fetch| fetch.broker == 1).count(), 1, "a fetch is never repeated");
+    assert_eq!(
+        fetches.iter().filter(|fetch| fetch.broker == 1).count(),
+        1,
+        "a fetch is never repeated"
+    );
 }
 
 #[test]
@@ -81,13 +95,19 @@ fn share_16_commit_does_not_wait_for_a_replaced_leader() {
     let (mut worker, _) = Worker::holding(1, &[]);
     worker.harness.peer.broker(1).silent = true;
     worker.harness.peer.cluster.move_leader("t", 0, 2);
-    assert_eq!(worker.commit(secs(2)), [Err((Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), vec![0..=0]))]);
+    assert_eq!(
+        worker.commit(secs(2)),
+        [Err((Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), vec![0..=0]))]
+    );
 }
 
 #[test]
 fn share_17_session_limit_is_retried_without_a_refresh() {
     let mut worker = Worker::new(&[1], &[]);
-    worker.script().refusals.extend([(ApiKey::ShareFetch, ErrorCode::SHARE_SESSION_LIMIT_REACHED); 2]);
+    worker
+        .script()
+        .refusals
+        .extend([(ApiKey::ShareFetch, ErrorCode::SHARE_SESSION_LIMIT_REACHED); 2]);
     assert_eq!(worker.receive(1, locked(0, 0..1)).len(), 1);
     let peer = &worker.harness.peer;
     let refused_at = peer.asked(ApiKey::ShareFetch)[0].at + ms(500);
@@ -111,11 +131,16 @@ fn share_40_acknowledgement_adds_no_partition_to_a_session() {
 fn share_41_failing_partition_backs_off_and_finds_its_leader() {
     let mut worker = Worker::new(&[1], &[]);
     (0..100).for_each(|_| {
-        worker
-            .offer(1, PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..Default::default() });
+        worker.offer(
+            1,
+            PartitionData { error_code: ErrorCode::NOT_LEADER_OR_FOLLOWER, ..Default::default() },
+        );
     });
     worker.poll_nothing();
-    crate::support::assert_gaps(&worker.harness.peer.gaps(ApiKey::ShareFetch), &[100, 200, 400, 800]);
+    crate::support::assert_gaps(
+        &worker.harness.peer.gaps(ApiKey::ShareFetch),
+        &[100, 200, 400, 800],
+    );
     worker.harness.peer.cluster.move_leader("t", 0, 2);
     assert_eq!(worker.receive(2, locked(0, 0..1)).len(), 1);
 }

@@ -20,7 +20,8 @@ fn metrics_02_producer_counts_records_retries_and_errors() {
     test.logs.borrow_mut().faults.extend(faults);
     let topic = test.topic();
     for sizes in [&[10, 1000, 10][..], &[1000, 1000]] {
-        let deliveries = sizes.iter().map(|size| test.send_to(&topic, 0, &"v".repeat(*size))).collect();
+        let deliveries =
+            sizes.iter().map(|size| test.send_to(&topic, 0, &"v".repeat(*size))).collect();
         test.outcomes(deliveries);
     }
     test.harness.advance(secs(1));

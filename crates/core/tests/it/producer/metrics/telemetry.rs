@@ -20,8 +20,14 @@ const ID: Uuid = Uuid([7; 16]);
 const INTERVAL: Duration = secs(10);
 const SENT: &str = "org.apache.kafka.producer.record.send.total";
 
-/// A producer that has sent one record. Its broker wants these metrics, and answers the first push with `error`.
-fn subscribed(config: ProducerConfig, seed: u64, metrics: &'static [&str], mut error: ErrorCode) -> Test {
+/// A producer that has sent one record. Its broker wants these metrics, and answers the first push
+/// with `error`.
+fn subscribed(
+    config: ProducerConfig,
+    seed: u64,
+    metrics: &'static [&str],
+    mut error: ErrorCode,
+) -> Test {
     let mut test = Test::seeded(config, 1, &[1], seed);
     let peer = &mut test.harness.peer;
     peer.broker(1).max_versions.clear();
@@ -66,8 +72,13 @@ fn next_metrics(test: &mut Test) -> Metrics {
 fn admin_15_client_keeps_its_first_instance_id() {
     let mut test = wanting(&[]);
     test.harness.advance(secs(25));
-    let id = |request: &PeerRequest| request.decode::<GetTelemetrySubscriptionsRequest>().client_instance_id;
-    assert_eq!(test.harness.peer.asked(SUBSCRIBE).iter().map(id).collect::<Vec<_>>(), [Uuid::ZERO, ID, ID]);
+    let id = |request: &PeerRequest| {
+        request.decode::<GetTelemetrySubscriptionsRequest>().client_instance_id
+    };
+    assert_eq!(
+        test.harness.peer.asked(SUBSCRIBE).iter().map(id).collect::<Vec<_>>(),
+        [Uuid::ZERO, ID, ID]
+    );
     assert_eq!(test.harness.peer.count(PUSH), 0, "no metrics were requested");
 }
 
@@ -75,7 +86,9 @@ fn admin_15_client_keeps_its_first_instance_id() {
 fn admin_15_telemetry_needs_the_setting_and_the_api() {
     let mut disabled = config();
     disabled.set("enable.metrics.push", "false").unwrap();
-    for mut test in [subscribed(disabled, 7, &["*"], ErrorCode::NONE), Test::warm(config(), 1, &[1])] {
+    for mut test in
+        [subscribed(disabled, 7, &["*"], ErrorCode::NONE), Test::warm(config(), 1, &[1])]
+    {
         test.harness.advance(secs(600));
         assert_eq!(test.harness.peer.count(SUBSCRIBE), 0);
     }
@@ -107,8 +120,8 @@ fn admin_17_deltas_start_at_the_last_accepted_push() {
     let mut test = subscribed(config(), 7, &["*"], ErrorCode::THROTTLING_QUOTA_EXCEEDED);
     for expected in [1.0, 2.0, 1.0] {
         let metrics = next_metrics(&mut test);
-        let of_topic =
-            metrics.get_with("org.apache.kafka.producer.topic.record.send.total", &[("topic", "t")]);
+        let of_topic = metrics
+            .get_with("org.apache.kafka.producer.topic.record.send.total", &[("topic", "t")]);
         assert_eq!([metrics.get(SENT), of_topic], [Some(expected); 2]);
         test.send_now(0, "v");
     }

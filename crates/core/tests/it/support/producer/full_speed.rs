@@ -1,4 +1,5 @@
-//! Simulates a caller that sends at full speed and a broker that needs time for each batch, to measure how many records a batch gets.
+//! Simulates a caller that sends at full speed and a broker that needs time for each batch, to
+//! measure how many records a batch gets.
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -15,7 +16,8 @@ use milena_core::time::Instant;
 use milena_core::work;
 use milena_protocol::ApiKey;
 use milena_protocol::messages::{
-    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceResponse,
 };
 use milena_protocol::records::RecordBatches;
 
@@ -35,7 +37,8 @@ const REQUEST_TIME: Duration = Duration::from_micros(10);
 pub struct FullSpeed {
     pub config: ProducerConfig,
     pub partitions: usize,
-    /// Whether records have keys, which determine their partitions. Otherwise they go to all partitions in turn.
+    /// Whether records have keys, which determine their partitions. Otherwise they go to all
+    /// partitions in turn.
     pub has_keys: bool,
     pub records: u64,
     /// The time that the broker needs for a batch.
@@ -172,9 +175,12 @@ impl FullSpeed {
             harness.turn_at(woken);
             harness.peer.requests.clear();
             turns += 1;
-            let new_batches = seen.borrow()[requests..].iter().map(|request| request.batches).sum::<u32>();
-            let new_checks = u32::try_from(work::checked_items() - checked_items).expect("a small number");
-            driver_free_at = harness.now + DRIVER_BATCH_TIME * new_batches + CHECK_TIME * new_checks;
+            let new_batches =
+                seen.borrow()[requests..].iter().map(|request| request.batches).sum::<u32>();
+            let new_checks =
+                u32::try_from(work::checked_items() - checked_items).expect("a small number");
+            driver_free_at =
+                harness.now + DRIVER_BATCH_TIME * new_batches + CHECK_TIME * new_checks;
             caller.poll_memory(driver_free_at);
         }
         let seen = seen.take();
@@ -184,7 +190,8 @@ impl FullSpeed {
         (Measured { records: self.records, batches, requests, turns, checked_items, took }, seen)
     }
 
-    /// A producer that knows its topic and has a producer id, and the list of the requests that the broker gets.
+    /// A producer that knows its topic and has a producer id, and the list of the requests that the
+    /// broker gets.
     fn start(
         &self,
         load: Load,
@@ -221,14 +228,20 @@ impl FullSpeed {
 fn acknowledge(request: &ProduceRequest) -> (ProduceResponse, u32, usize) {
     let mut batches = 0;
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
-    let all_batches = partitions.flat_map(|data| RecordBatches::new(data.records.clone().expect("a batch")));
-    let records = all_batches.map(|batch| batch.expect("a valid batch").header().record_count as usize).sum();
+    let all_batches =
+        partitions.flat_map(|data| RecordBatches::new(data.records.clone().expect("a batch")));
+    let records =
+        all_batches.map(|batch| batch.expect("a valid batch").header().record_count as usize).sum();
     let topics = request.topic_data.iter().map(|topic| {
         let respond = |index| PartitionProduceResponse { index, ..Default::default() };
         let partition_responses: Vec<_> =
             topic.partition_data.iter().map(|data| respond(data.index)).collect();
         batches += u32::try_from(partition_responses.len()).expect("a small number");
-        TopicProduceResponse { name: topic.name.clone(), topic_id: topic.topic_id, partition_responses }
+        TopicProduceResponse {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partition_responses,
+        }
     });
     (ProduceResponse { responses: topics.collect(), ..Default::default() }, batches, records)
 }

@@ -1,4 +1,5 @@
-//! Simulated logs that accept batches like Kafka's brokers. They check leaders, topic ids, sequence numbers and duplicates.
+//! Simulated logs that accept batches like Kafka's brokers. They check leaders, topic ids, sequence
+//! numbers and duplicates.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,7 +10,8 @@ use milena_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint,
 };
 use milena_protocol::messages::{
-    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+    InitProducerIdResponse, PartitionProduceResponse, ProduceRequest, ProduceResponse,
+    TopicProduceResponse,
 };
 use milena_protocol::records::{BatchHeader, RecordBatch, RecordBatches, increment_sequence};
 use milena_protocol::{ApiKey, ErrorCode, Uuid};
@@ -64,7 +66,8 @@ impl Produced {
         let h = &self.header;
         let batch = RecordBatches::new(self.bytes.clone()).next().expect("one").expect("valid");
         let text = |record: &Stored| {
-            let text = String::from_utf8_lossy(record.value.as_deref().unwrap_or(b"null")).into_owned();
+            let text =
+                String::from_utf8_lossy(record.value.as_deref().unwrap_or(b"null")).into_owned();
             text.chars().take(8).collect::<String>()
         };
         let values: Vec<String> = records(&batch).iter().map(text).collect();
@@ -104,7 +107,8 @@ struct Producer {
     batches: VecDeque<(i32, i32, i64)>,
 }
 
-/// The logs of all brokers. They are shared, so a new leader always has the records of the previous one.
+/// The logs of all brokers. They are shared, so a new leader always has the records of the previous
+/// one.
 #[derive(Debug)]
 pub struct Logs {
     pub logs: BTreeMap<(Uuid, i32), Log>,
@@ -124,10 +128,12 @@ pub struct Logs {
     pub init_errors: VecDeque<ErrorCode>,
     /// The epoch of new producers.
     pub first_epoch: i16,
-    /// Whether duplicates are rejected with an error, like by brokers that no longer know the offset.
+    /// Whether duplicates are rejected with an error, like by brokers that no longer know the
+    /// offset.
     pub duplicates_are_errors: bool,
     pub throttle: Duration,
-    /// Whether responses contain the partitions in another order than the request, as with Kafka's brokers.
+    /// Whether responses contain the partitions in another order than the request, as with Kafka's
+    /// brokers.
     pub reversed: bool,
     pub next_producer: i64,
     requests: usize,
@@ -170,12 +176,14 @@ impl Logs {
         }
     }
 
-    /// Deletes the producer state, as after producer.id.expiration.ms. The logs then accept any sequence number.
+    /// Deletes the producer state, as after producer.id.expiration.ms. The logs then accept any
+    /// sequence number.
     pub fn forget_producers(&mut self) {
         self.logs.values_mut().for_each(|log| log.producers.clear());
     }
 
-    /// Deletes the last batch, which has one record, from all logs, as after an unclean leader election.
+    /// Deletes the last batch, which has one record, from all logs, as after an unclean leader
+    /// election.
     pub fn lose_the_last_batch(&mut self) {
         for log in self.logs.values_mut() {
             log.records.pop();
@@ -243,7 +251,12 @@ impl Logs {
                 if outcome.current_leader.leader_id >= 0 {
                     let (host, port) = cluster.brokers[&outcome.current_leader.leader_id].clone();
                     let node_id = outcome.current_leader.leader_id;
-                    response.node_endpoints.push(NodeEndpoint { node_id, host, port, ..Default::default() });
+                    response.node_endpoints.push(NodeEndpoint {
+                        node_id,
+                        host,
+                        port,
+                        ..Default::default()
+                    });
                 }
                 responses.partition_responses.push(outcome);
             }
@@ -280,8 +293,11 @@ impl Logs {
         bytes: &Bytes,
         fault: &Fault,
     ) -> PartitionProduceResponse {
-        let refusal =
-            |error_code| PartitionProduceResponse { error_code, base_offset: -1, ..Default::default() };
+        let refusal = |error_code| PartitionProduceResponse {
+            error_code,
+            base_offset: -1,
+            ..Default::default()
+        };
         match fault {
             Fault::Refuse(code) => return refusal(*code),
             Fault::ResponseFrame(response) => return (**response).clone(),
@@ -312,7 +328,10 @@ impl Logs {
         }
         let record_errors = if self.validates { invalid_records(bytes) } else { Vec::new() };
         if !record_errors.is_empty() {
-            return PartitionProduceResponse { record_errors, ..refusal(ErrorCode::INVALID_RECORD) };
+            return PartitionProduceResponse {
+                record_errors,
+                ..refusal(ErrorCode::INVALID_RECORD)
+            };
         }
         let log = self.logs.entry((*id, partition)).or_default();
         let mut response = match log.append(bytes, self.duplicates_are_errors) {
@@ -333,7 +352,8 @@ impl Logs {
 impl Log {
     /// Checks the batch like Kafka's `ProducerAppendInfo` and `ProducerStateManager`.
     fn append(&mut self, bytes: &Bytes, duplicates_are_errors: bool) -> Result<i64, ErrorCode> {
-        let batch = RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
+        let batch =
+            RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
         batch.check_crc().expect("a good checksum");
         let header = *batch.header();
         let base_offset = self.first + i64::try_from(self.records.len()).expect("a small number");
@@ -344,7 +364,8 @@ impl Log {
                     return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
                 }
                 if header.producer_epoch == producer.epoch {
-                    let same = |b: &&(i32, i32, i64)| (b.0, b.1) == (header.base_sequence, last_sequence);
+                    let same =
+                        |b: &&(i32, i32, i64)| (b.0, b.1) == (header.base_sequence, last_sequence);
                     if let Some((_, _, offset)) = producer.batches.iter().find(same) {
                         return match duplicates_are_errors {
                             true => Err(ErrorCode::DUPLICATE_SEQUENCE_NUMBER),
@@ -362,10 +383,10 @@ impl Log {
                     return Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
                 }
             }
-            let producer = self
-                .producers
-                .entry(header.producer_id)
-                .or_insert_with(|| Producer { epoch: header.producer_epoch, batches: VecDeque::new() });
+            let producer = self.producers.entry(header.producer_id).or_insert_with(|| Producer {
+                epoch: header.producer_epoch,
+                batches: VecDeque::new(),
+            });
             if producer.epoch != header.producer_epoch {
                 producer.epoch = header.producer_epoch;
                 producer.batches.clear();
@@ -381,10 +402,14 @@ impl Log {
 }
 
 fn invalid_records(bytes: &Bytes) -> Vec<BatchIndexAndErrorMessage> {
-    let batch = RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
+    let batch =
+        RecordBatches::new(bytes.clone()).next().expect("one batch").expect("a valid batch");
     let numbered = (0..).zip(records(&batch));
-    let invalid = numbered.filter(|(_, record)| record.value.as_deref() == Some(INVALID_VALUE.as_bytes()));
-    invalid.map(|(batch_index, _)| BatchIndexAndErrorMessage { batch_index, ..Default::default() }).collect()
+    let invalid =
+        numbered.filter(|(_, record)| record.value.as_deref() == Some(INVALID_VALUE.as_bytes()));
+    invalid
+        .map(|(batch_index, _)| BatchIndexAndErrorMessage { batch_index, ..Default::default() })
+        .collect()
 }
 
 pub fn records(batch: &RecordBatch) -> Vec<Stored> {
@@ -392,10 +417,9 @@ pub fn records(batch: &RecordBatch) -> Vec<Stored> {
     records
         .map(|record| {
             let record = record.expect("a valid record");
-            let headers = record
-                .headers
-                .iter()
-                .map(|header| (String::from_utf8_lossy(header.key.as_bytes()).into_owned(), header.value));
+            let headers = record.headers.iter().map(|header| {
+                (String::from_utf8_lossy(header.key.as_bytes()).into_owned(), header.value)
+            });
             Stored {
                 key: record.key.clone(),
                 value: record.value.clone(),

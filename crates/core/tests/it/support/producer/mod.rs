@@ -13,7 +13,9 @@ pub use logs::{Fault, INVALID_VALUE, Logs, Produced};
 use milena_core::cluster::TopicInfo;
 use milena_core::config::ProducerConfig;
 use milena_core::engine::Engine;
-use milena_core::producer::{Append, AppendError, Delivery, ProduceError, ProducerEngine, ProducerShared};
+use milena_core::producer::{
+    Append, AppendError, Delivery, ProduceError, ProducerEngine, ProducerShared,
+};
 use milena_core::record::{Record, RecordMetadata};
 use milena_protocol::ApiKey;
 
@@ -53,7 +55,8 @@ impl Test {
         Self { harness: Harness::new(engine, peer), shared, logs }
     }
 
-    /// Like [`new`](Self::new), but the producer already knows the topic, has its producer id, and is connected to all leaders.
+    /// Like [`new`](Self::new), but the producer already knows the topic, has its producer id, and
+    /// is connected to all leaders.
     pub fn warm(config: ProducerConfig, brokers: i32, leaders: &[i32]) -> Self {
         let mut test = Self::new(config, brokers, leaders);
         test.warm_up(leaders.len());
@@ -71,7 +74,8 @@ impl Test {
         logs.forget_records();
     }
 
-    /// Shows the producer that the leader of partition 0 takes large requests, so that batches grow without being cut.
+    /// Shows the producer that the leader of partition 0 takes large requests, so that batches grow
+    /// without being cut.
     pub fn with_proven_link(mut self) -> Self {
         let delivery = self.send(0, &"x".repeat(600_000));
         self.outcome(delivery).expect("no fault is injected yet");
@@ -196,5 +200,11 @@ impl Test {
 }
 
 fn known(shared: &ProducerShared, name: &str) -> Option<Arc<TopicInfo>> {
-    shared.metadata().view().cluster.topic(name).filter(|topic| !topic.partitions.is_empty()).cloned()
+    shared
+        .metadata()
+        .view()
+        .cluster
+        .topic(name)
+        .filter(|topic| !topic.partitions.is_empty())
+        .cloned()
 }

@@ -10,9 +10,12 @@ use std::task::{Context, Poll, Waker};
 
 use milena_core::cluster::TopicPartition;
 use milena_core::config::ProducerConfig;
-use milena_core::producer::{ConsumedOffset, TransactionError, TransactionHandle, TransactionOffsets};
+use milena_core::producer::{
+    ConsumedOffset, TransactionError, TransactionHandle, TransactionOffsets,
+};
 use milena_protocol::ApiKey::{
-    self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId, TxnOffsetCommit,
+    self, AddOffsetsToTxn, AddPartitionsToTxn, EndTxn, FindCoordinator, InitProducerId,
+    TxnOffsetCommit,
 };
 use milena_protocol::messages::add_partitions_to_txn_response::*;
 use milena_protocol::messages::describe_transactions_response::*;
@@ -65,26 +68,38 @@ impl ScriptedCoordinator {
         let (producer_id, producer_epoch) = self.identity;
         match request.api {
             FindCoordinator => {
-                let coordinators = vec![Coordinator { error_code, node_id: self.node, ..Default::default() }];
+                let coordinators =
+                    vec![Coordinator { error_code, node_id: self.node, ..Default::default() }];
                 request.respond(&FindCoordinatorResponse { coordinators, ..Default::default() })
             }
             ApiKey::DescribeTransactions => {
                 let transaction_state =
-                    if self.unwritten_markers > 0 { "PrepareCommit" } else { "CompleteCommit" }.to_owned();
+                    if self.unwritten_markers > 0 { "PrepareCommit" } else { "CompleteCommit" }
+                        .to_owned();
                 self.unwritten_markers = self.unwritten_markers.saturating_sub(1);
-                let transaction_states = vec![TransactionState { transaction_state, ..Default::default() }];
-                request.respond(&DescribeTransactionsResponse { transaction_states, throttle_time_ms: 0 })
+                let transaction_states =
+                    vec![TransactionState { transaction_state, ..Default::default() }];
+                request.respond(&DescribeTransactionsResponse {
+                    transaction_states,
+                    throttle_time_ms: 0,
+                })
             }
             InitProducerId => {
-                let mut response =
-                    InitProducerIdResponse { error_code, producer_id, producer_epoch, ..Default::default() };
+                let mut response = InitProducerIdResponse {
+                    error_code,
+                    producer_id,
+                    producer_epoch,
+                    ..Default::default()
+                };
                 if request.decode::<InitProducerIdRequest>().keep_prepared_txn {
-                    (response.ongoing_txn_producer_id, response.ongoing_txn_producer_epoch) = before;
+                    (response.ongoing_txn_producer_id, response.ongoing_txn_producer_epoch) =
+                        before;
                 }
                 request.respond(&response)
             }
             AddPartitionsToTxn => {
-                let topic = request.decode::<AddPartitionsToTxnRequest>().v3_and_below_topics.remove(0);
+                let topic =
+                    request.decode::<AddPartitionsToTxnRequest>().v3_and_below_topics.remove(0);
                 let result = |partition_index| AddPartitionsToTxnPartitionResult {
                     partition_index,
                     partition_error_code: error_code,
@@ -97,9 +112,12 @@ impl ScriptedCoordinator {
                     ..Default::default()
                 })
             }
-            AddOffsetsToTxn => request.respond(&AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 }),
+            AddOffsetsToTxn => {
+                request.respond(&AddOffsetsToTxnResponse { error_code, throttle_time_ms: 0 })
+            }
             TxnOffsetCommit => {
-                let partitions = vec![TxnOffsetCommitResponsePartition { partition_index: 0, error_code }];
+                let partitions =
+                    vec![TxnOffsetCommitResponsePartition { partition_index: 0, error_code }];
                 let topics = vec![TxnOffsetCommitResponseTopic {
                     name: "in".to_owned(),
                     topic_id: INPUT_ID,
@@ -138,8 +156,11 @@ impl TransactionTest {
         let config = ProducerConfig { transactional_id: Some("tx".to_owned()), ..config };
         let mut test = Test::new(config, 3, &[1, 2, 3]);
         test.harness.peer.cluster.transaction_version = Some((1, version));
-        let coordinator =
-            Rc::new(RefCell::new(ScriptedCoordinator { node: 1, identity: (4, -1), ..Default::default() }));
+        let coordinator = Rc::new(RefCell::new(ScriptedCoordinator {
+            node: 1,
+            identity: (4, -1),
+            ..Default::default()
+        }));
         for api in [
             FindCoordinator,
             InitProducerId,
@@ -150,7 +171,9 @@ impl TransactionTest {
             ApiKey::DescribeTransactions,
         ] {
             let coordinator = Rc::clone(&coordinator);
-            test.harness.peer.script(api, move |request, _| coordinator.borrow_mut().serve(request));
+            test.harness
+                .peer
+                .script(api, move |request, _| coordinator.borrow_mut().serve(request));
         }
         Self {
             handle: Arc::clone(test.shared.transactions().expect("a transactional.id")),
@@ -223,7 +246,8 @@ impl TransactionTest {
         self.send_offsets_of("in")
     }
 
-    /// Like [`send_offsets`](Self::send_offsets), for a topic with the id of `in`. The consumer has the producer's metadata.
+    /// Like [`send_offsets`](Self::send_offsets), for a topic with the id of `in`. The consumer has
+    /// the producer's metadata.
     pub fn send_offsets_of(&mut self, topic: &str) -> CallResult {
         let partition = TopicPartition::new(topic, 0);
         let offsets = TransactionOffsets {
@@ -244,7 +268,8 @@ impl TransactionTest {
         self.call(async |handle| handle.send_offsets(offsets).await)
     }
 
-    /// Runs a transaction with a record for this partition. Returns the producer id, epoch and sequence number of its batch.
+    /// Runs a transaction with a record for this partition. Returns the producer id, epoch and
+    /// sequence number of its batch.
     #[track_caller]
     pub fn transact(&mut self, partition: i32) -> (i64, i16, i32) {
         self.begin();
@@ -262,7 +287,8 @@ impl TransactionTest {
         }
     }
 
-    /// Returns the names and versions of the requests since the last call, without those that only read.
+    /// Returns the names and versions of the requests since the last call, without those that only
+    /// read.
     pub fn take_requests(&mut self) -> String {
         let all = self.harness.peer.requests.drain(..);
         let writing = all.filter(|request| {

@@ -39,12 +39,18 @@ impl Fill for messages::add_partitions_to_txn_request::AddPartitionsToTxnRequest
             } else {
                 Vec::new()
             },
-            v3_and_below_transactional_id: if version <= 3 { random.string() } else { String::new() },
+            v3_and_below_transactional_id: if version <= 3 {
+                random.string()
+            } else {
+                String::new()
+            },
             v3_and_below_producer_id: if version <= 3 { random.int() } else { 0 },
             v3_and_below_producer_epoch: if version <= 3 { random.int() as i16 } else { 0 },
             v3_and_below_topics: if version <= 3 {
                 random.vec(|random| {
-                    messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic::fill(random, version)
+                    messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
@@ -61,7 +67,9 @@ impl Fill for messages::add_partitions_to_txn_request::AddPartitionsToTxnTransac
             producer_epoch: random.int() as i16,
             verify_only: random.bool(),
             topics: random.vec(|random| {
-                messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic::fill(random, version)
+                messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -80,7 +88,9 @@ impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnRespon
             error_code: if version >= 4 { ErrorCode(random.int() as i16) } else { ErrorCode::NONE },
             results_by_transaction: if version >= 4 {
                 random.vec(|random| {
-                    messages::add_partitions_to_txn_response::AddPartitionsToTxnResult::fill(random, version)
+                    messages::add_partitions_to_txn_response::AddPartitionsToTxnResult::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
@@ -103,7 +113,9 @@ impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnResult
         Self {
             transactional_id: random.string(),
             topic_results: random.vec(|random| {
-                messages::add_partitions_to_txn_response::AddPartitionsToTxnTopicResult::fill(random, version)
+                messages::add_partitions_to_txn_response::AddPartitionsToTxnTopicResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -124,7 +136,10 @@ impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnTopicR
 
 impl Fill for messages::add_partitions_to_txn_response::AddPartitionsToTxnPartitionResult {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { partition_index: random.int() as i32, partition_error_code: ErrorCode(random.int() as i16) }
+        Self {
+            partition_index: random.int() as i32,
+            partition_error_code: ErrorCode(random.int() as i16),
+        }
     }
 }
 
@@ -135,7 +150,8 @@ impl Fill for messages::add_raft_voter_request::AddRaftVoterRequest {
             timeout_ms: random.int() as i32,
             voter_id: random.int() as i32,
             voter_directory_id: Uuid(random.bytes()),
-            listeners: random.vec(|random| messages::add_raft_voter_request::Listener::fill(random, version)),
+            listeners: random
+                .vec(|random| messages::add_raft_voter_request::Listener::fill(random, version)),
             ack_when_committed: if version == 1 { random.bool() } else { true },
         }
     }
@@ -160,8 +176,9 @@ impl Fill for messages::add_raft_voter_response::AddRaftVoterResponse {
 impl Fill for messages::alter_client_quotas_request::AlterClientQuotasRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            entries: random
-                .vec(|random| messages::alter_client_quotas_request::EntryData::fill(random, version)),
+            entries: random.vec(|random| {
+                messages::alter_client_quotas_request::EntryData::fill(random, version)
+            }),
             validate_only: random.bool(),
         }
     }
@@ -170,9 +187,11 @@ impl Fill for messages::alter_client_quotas_request::AlterClientQuotasRequest {
 impl Fill for messages::alter_client_quotas_request::EntryData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            entity: random
-                .vec(|random| messages::alter_client_quotas_request::EntityData::fill(random, version)),
-            ops: random.vec(|random| messages::alter_client_quotas_request::OpData::fill(random, version)),
+            entity: random.vec(|random| {
+                messages::alter_client_quotas_request::EntityData::fill(random, version)
+            }),
+            ops: random
+                .vec(|random| messages::alter_client_quotas_request::OpData::fill(random, version)),
         }
     }
 }
@@ -193,8 +212,9 @@ impl Fill for messages::alter_client_quotas_response::AlterClientQuotasResponse 
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            entries: random
-                .vec(|random| messages::alter_client_quotas_response::EntryData::fill(random, version)),
+            entries: random.vec(|random| {
+                messages::alter_client_quotas_response::EntryData::fill(random, version)
+            }),
         }
     }
 }
@@ -204,8 +224,9 @@ impl Fill for messages::alter_client_quotas_response::EntryData {
         Self {
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
-            entity: random
-                .vec(|random| messages::alter_client_quotas_response::EntityData::fill(random, version)),
+            entity: random.vec(|random| {
+                messages::alter_client_quotas_response::EntityData::fill(random, version)
+            }),
         }
     }
 }
@@ -219,8 +240,9 @@ impl Fill for messages::alter_client_quotas_response::EntityData {
 impl Fill for messages::alter_configs_request::AlterConfigsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            resources: random
-                .vec(|random| messages::alter_configs_request::AlterConfigsResource::fill(random, version)),
+            resources: random.vec(|random| {
+                messages::alter_configs_request::AlterConfigsResource::fill(random, version)
+            }),
             validate_only: random.bool(),
         }
     }
@@ -231,8 +253,9 @@ impl Fill for messages::alter_configs_request::AlterConfigsResource {
         Self {
             resource_type: random.int() as i8,
             resource_name: random.string(),
-            configs: random
-                .vec(|random| messages::alter_configs_request::AlterableConfig::fill(random, version)),
+            configs: random.vec(|random| {
+                messages::alter_configs_request::AlterableConfig::fill(random, version)
+            }),
         }
     }
 }
@@ -248,7 +271,9 @@ impl Fill for messages::alter_configs_response::AlterConfigsResponse {
         Self {
             throttle_time_ms: random.int() as i32,
             responses: random.vec(|random| {
-                messages::alter_configs_response::AlterConfigsResourceResponse::fill(random, version)
+                messages::alter_configs_response::AlterConfigsResourceResponse::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -271,7 +296,9 @@ impl Fill for messages::alter_partition_reassignments_request::AlterPartitionRea
             timeout_ms: random.int() as i32,
             allow_replication_factor_change: if version == 1 { random.bool() } else { true },
             topics: random.vec(|random| {
-                messages::alter_partition_reassignments_request::ReassignableTopic::fill(random, version)
+                messages::alter_partition_reassignments_request::ReassignableTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -282,7 +309,9 @@ impl Fill for messages::alter_partition_reassignments_request::ReassignableTopic
         Self {
             name: random.string(),
             partitions: random.vec(|random| {
-                messages::alter_partition_reassignments_request::ReassignablePartition::fill(random, version)
+                messages::alter_partition_reassignments_request::ReassignablePartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -297,7 +326,9 @@ impl Fill for messages::alter_partition_reassignments_request::ReassignableParti
     }
 }
 
-impl Fill for messages::alter_partition_reassignments_response::AlterPartitionReassignmentsResponse {
+impl Fill
+    for messages::alter_partition_reassignments_response::AlterPartitionReassignmentsResponse
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
@@ -341,7 +372,8 @@ impl Fill for messages::alter_partition_request::AlterPartitionRequest {
         Self {
             broker_id: random.int() as i32,
             broker_epoch: random.int(),
-            topics: random.vec(|random| messages::alter_partition_request::TopicData::fill(random, version)),
+            topics: random
+                .vec(|random| messages::alter_partition_request::TopicData::fill(random, version)),
         }
     }
 }
@@ -350,8 +382,9 @@ impl Fill for messages::alter_partition_request::TopicData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_id: Uuid(random.bytes()),
-            partitions: random
-                .vec(|random| messages::alter_partition_request::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::alter_partition_request::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -361,9 +394,15 @@ impl Fill for messages::alter_partition_request::PartitionData {
         Self {
             partition_index: random.int() as i32,
             leader_epoch: random.int() as i32,
-            new_isr: if version == 2 { random.vec(|random| random.int() as i32) } else { Vec::new() },
+            new_isr: if version == 2 {
+                random.vec(|random| random.int() as i32)
+            } else {
+                Vec::new()
+            },
             new_isr_with_epochs: if version == 3 {
-                random.vec(|random| messages::alter_partition_request::BrokerState::fill(random, version))
+                random.vec(|random| {
+                    messages::alter_partition_request::BrokerState::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -384,7 +423,8 @@ impl Fill for messages::alter_partition_response::AlterPartitionResponse {
         Self {
             throttle_time_ms: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
-            topics: random.vec(|random| messages::alter_partition_response::TopicData::fill(random, version)),
+            topics: random
+                .vec(|random| messages::alter_partition_response::TopicData::fill(random, version)),
         }
     }
 }
@@ -393,8 +433,9 @@ impl Fill for messages::alter_partition_response::TopicData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_id: Uuid(random.bytes()),
-            partitions: random
-                .vec(|random| messages::alter_partition_response::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::alter_partition_response::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -428,7 +469,9 @@ impl Fill for messages::alter_replica_log_dirs_request::AlterReplicaLogDir {
         Self {
             path: random.string(),
             topics: random.vec(|random| {
-                messages::alter_replica_log_dirs_request::AlterReplicaLogDirTopic::fill(random, version)
+                messages::alter_replica_log_dirs_request::AlterReplicaLogDirTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -533,7 +576,9 @@ impl Fill for messages::alter_share_group_offsets_response::AlterShareGroupOffse
     }
 }
 
-impl Fill for messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition {
+impl Fill
+    for messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponsePartition
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self {
             partition_index: random.int() as i32,
@@ -547,7 +592,9 @@ impl Fill for messages::alter_user_scram_credentials_request::AlterUserScramCred
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             deletions: random.vec(|random| {
-                messages::alter_user_scram_credentials_request::ScramCredentialDeletion::fill(random, version)
+                messages::alter_user_scram_credentials_request::ScramCredentialDeletion::fill(
+                    random, version,
+                )
             }),
             upsertions: random.vec(|random| {
                 messages::alter_user_scram_credentials_request::ScramCredentialUpsertion::fill(
@@ -614,18 +661,21 @@ impl Fill for messages::api_versions_response::ApiVersionsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             error_code: ErrorCode(random.int() as i16),
-            api_keys: random.vec(|random| messages::api_versions_response::ApiVersion::fill(random, version)),
+            api_keys: random
+                .vec(|random| messages::api_versions_response::ApiVersion::fill(random, version)),
             throttle_time_ms: if version >= 1 { random.int() as i32 } else { 0 },
             supported_features: if version >= 3 {
-                random
-                    .vec(|random| messages::api_versions_response::SupportedFeatureKey::fill(random, version))
+                random.vec(|random| {
+                    messages::api_versions_response::SupportedFeatureKey::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
             finalized_features_epoch: if version >= 3 { random.int() } else { -1 },
             finalized_features: if version >= 3 {
-                random
-                    .vec(|random| messages::api_versions_response::FinalizedFeatureKey::fill(random, version))
+                random.vec(|random| {
+                    messages::api_versions_response::FinalizedFeatureKey::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -646,7 +696,11 @@ impl Fill for messages::api_versions_response::ApiVersion {
 
 impl Fill for messages::api_versions_response::SupportedFeatureKey {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { name: random.string(), min_version: random.int() as i16, max_version: random.int() as i16 }
+        Self {
+            name: random.string(),
+            min_version: random.int() as i16,
+            max_version: random.int() as i16,
+        }
     }
 }
 
@@ -702,7 +756,10 @@ impl Fill for messages::consumer_group_current_member_assignment_value::TopicPar
 
 impl Fill for messages::consumer_group_describe_request::ConsumerGroupDescribeRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { group_ids: random.vec(|random| random.string()), include_authorized_operations: random.bool() }
+        Self {
+            group_ids: random.vec(|random| random.string()),
+            include_authorized_operations: random.bool(),
+        }
     }
 }
 
@@ -727,8 +784,9 @@ impl Fill for messages::consumer_group_describe_response::DescribedGroup {
             group_epoch: random.int() as i32,
             assignment_epoch: random.int() as i32,
             assignor_name: random.string(),
-            members: random
-                .vec(|random| messages::consumer_group_describe_response::Member::fill(random, version)),
+            members: random.vec(|random| {
+                messages::consumer_group_describe_response::Member::fill(random, version)
+            }),
             authorized_operations: random.int() as i32,
         }
     }
@@ -745,8 +803,12 @@ impl Fill for messages::consumer_group_describe_response::Member {
             client_host: random.string(),
             subscribed_topic_names: random.vec(|random| random.string()),
             subscribed_topic_regex: random.option(|random| random.string()),
-            assignment: messages::consumer_group_describe_response::Assignment::fill(random, version),
-            target_assignment: messages::consumer_group_describe_response::Assignment::fill(random, version),
+            assignment: messages::consumer_group_describe_response::Assignment::fill(
+                random, version,
+            ),
+            target_assignment: messages::consumer_group_describe_response::Assignment::fill(
+                random, version,
+            ),
             member_type: if version == 1 { random.int() as i8 } else { -1 },
         }
     }
@@ -782,11 +844,17 @@ impl Fill for messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeat
             rack_id: random.option(|random| random.string()),
             rebalance_timeout_ms: random.int() as i32,
             subscribed_topic_names: random.option(|random| random.vec(|random| random.string())),
-            subscribed_topic_regex: if version == 1 { random.option(|random| random.string()) } else { None },
+            subscribed_topic_regex: if version == 1 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             server_assignor: random.option(|random| random.string()),
             topic_partitions: random.option(|random| {
                 random.vec(|random| {
-                    messages::consumer_group_heartbeat_request::TopicPartitions::fill(random, version)
+                    messages::consumer_group_heartbeat_request::TopicPartitions::fill(
+                        random, version,
+                    )
                 })
             }),
         }
@@ -795,7 +863,10 @@ impl Fill for messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeat
 
 impl Fill for messages::consumer_group_heartbeat_request::TopicPartitions {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -827,7 +898,10 @@ impl Fill for messages::consumer_group_heartbeat_response::Assignment {
 
 impl Fill for messages::consumer_group_heartbeat_response::TopicPartitions {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -849,7 +923,9 @@ impl Fill for messages::consumer_group_member_metadata_value::ConsumerGroupMembe
             rebalance_timeout_ms: random.int() as i32,
             server_assignor: random.option(|random| random.string()),
             classic_member_metadata: random.option(|random| {
-                messages::consumer_group_member_metadata_value::ClassicMemberMetadata::fill(random, version)
+                messages::consumer_group_member_metadata_value::ClassicMemberMetadata::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -860,7 +936,9 @@ impl Fill for messages::consumer_group_member_metadata_value::ClassicMemberMetad
         Self {
             session_timeout_ms: random.int() as i32,
             supported_protocols: random.vec(|random| {
-                messages::consumer_group_member_metadata_value::ClassicProtocol::fill(random, version)
+                messages::consumer_group_member_metadata_value::ClassicProtocol::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -890,11 +968,15 @@ impl Fill for messages::consumer_group_partition_metadata_key::ConsumerGroupPart
     }
 }
 
-impl Fill for messages::consumer_group_partition_metadata_value::ConsumerGroupPartitionMetadataValue {
+impl Fill
+    for messages::consumer_group_partition_metadata_value::ConsumerGroupPartitionMetadataValue
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topics: random.vec(|random| {
-                messages::consumer_group_partition_metadata_value::TopicMetadata::fill(random, version)
+                messages::consumer_group_partition_metadata_value::TopicMetadata::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -907,7 +989,9 @@ impl Fill for messages::consumer_group_partition_metadata_value::TopicMetadata {
             topic_name: random.string(),
             num_partitions: random.int() as i32,
             partition_metadata: random.vec(|random| {
-                messages::consumer_group_partition_metadata_value::PartitionMetadata::fill(random, version)
+                messages::consumer_group_partition_metadata_value::PartitionMetadata::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -925,9 +1009,15 @@ impl Fill for messages::consumer_group_regular_expression_key::ConsumerGroupRegu
     }
 }
 
-impl Fill for messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue {
+impl Fill
+    for messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue
+{
     fn fill(random: &mut Random, version: i16) -> Self {
-        Self { topics: random.vec(|random| random.string()), version: random.int(), timestamp: random.int() }
+        Self {
+            topics: random.vec(|random| random.string()),
+            version: random.int(),
+            timestamp: random.int(),
+        }
     }
 }
 
@@ -951,7 +1041,10 @@ impl Fill
 
 impl Fill for messages::consumer_group_target_assignment_member_value::TopicPartition {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -974,8 +1067,9 @@ impl Fill
 impl Fill for messages::consumer_protocol_assignment::ConsumerProtocolAssignment {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            assigned_partitions: random
-                .vec(|random| messages::consumer_protocol_assignment::TopicPartition::fill(random, version)),
+            assigned_partitions: random.vec(|random| {
+                messages::consumer_protocol_assignment::TopicPartition::fill(random, version)
+            }),
             user_data: random.option(|random| Bytes::from(random.payload())),
         }
     }
@@ -1013,7 +1107,10 @@ impl Fill for messages::consumer_protocol_subscription::TopicPartition {
 
 impl Fill for messages::controlled_shutdown_request::ControlledShutdownRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
-        Self { broker_id: random.int() as i32, broker_epoch: if version >= 2 { random.int() } else { -1 } }
+        Self {
+            broker_id: random.int() as i32,
+            broker_epoch: if version >= 2 { random.int() } else { -1 },
+        }
     }
 }
 
@@ -1037,7 +1134,8 @@ impl Fill for messages::controlled_shutdown_response::RemainingPartition {
 impl Fill for messages::create_acls_request::CreateAclsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            creations: random.vec(|random| messages::create_acls_request::AclCreation::fill(random, version)),
+            creations: random
+                .vec(|random| messages::create_acls_request::AclCreation::fill(random, version)),
         }
     }
 }
@@ -1060,8 +1158,9 @@ impl Fill for messages::create_acls_response::CreateAclsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            results: random
-                .vec(|random| messages::create_acls_response::AclCreationResult::fill(random, version)),
+            results: random.vec(|random| {
+                messages::create_acls_response::AclCreationResult::fill(random, version)
+            }),
         }
     }
 }
@@ -1108,8 +1207,16 @@ impl Fill for messages::create_delegation_token_response::CreateDelegationTokenR
             error_code: ErrorCode(random.int() as i16),
             principal_type: random.string(),
             principal_name: random.string(),
-            token_requester_principal_type: if version == 3 { random.string() } else { String::new() },
-            token_requester_principal_name: if version == 3 { random.string() } else { String::new() },
+            token_requester_principal_type: if version == 3 {
+                random.string()
+            } else {
+                String::new()
+            },
+            token_requester_principal_name: if version == 3 {
+                random.string()
+            } else {
+                String::new()
+            },
             issue_timestamp_ms: random.int(),
             expiry_timestamp_ms: random.int(),
             max_timestamp_ms: random.int(),
@@ -1139,7 +1246,9 @@ impl Fill for messages::create_partitions_request::CreatePartitionsTopic {
             count: random.int() as i32,
             assignments: random.option(|random| {
                 random.vec(|random| {
-                    messages::create_partitions_request::CreatePartitionsAssignment::fill(random, version)
+                    messages::create_partitions_request::CreatePartitionsAssignment::fill(
+                        random, version,
+                    )
                 })
             }),
         }
@@ -1157,7 +1266,9 @@ impl Fill for messages::create_partitions_response::CreatePartitionsResponse {
         Self {
             throttle_time_ms: random.int() as i32,
             results: random.vec(|random| {
-                messages::create_partitions_response::CreatePartitionsTopicResult::fill(random, version)
+                messages::create_partitions_response::CreatePartitionsTopicResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -1176,8 +1287,9 @@ impl Fill for messages::create_partitions_response::CreatePartitionsTopicResult 
 impl Fill for messages::create_topics_request::CreateTopicsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            topics: random
-                .vec(|random| messages::create_topics_request::CreatableTopic::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::create_topics_request::CreatableTopic::fill(random, version)
+            }),
             timeout_ms: random.int() as i32,
             validate_only: random.bool(),
         }
@@ -1193,15 +1305,19 @@ impl Fill for messages::create_topics_request::CreatableTopic {
             assignments: random.vec(|random| {
                 messages::create_topics_request::CreatableReplicaAssignment::fill(random, version)
             }),
-            configs: random
-                .vec(|random| messages::create_topics_request::CreatableTopicConfig::fill(random, version)),
+            configs: random.vec(|random| {
+                messages::create_topics_request::CreatableTopicConfig::fill(random, version)
+            }),
         }
     }
 }
 
 impl Fill for messages::create_topics_request::CreatableReplicaAssignment {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { partition_index: random.int() as i32, broker_ids: random.vec(|random| random.int() as i32) }
+        Self {
+            partition_index: random.int() as i32,
+            broker_ids: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -1215,8 +1331,9 @@ impl Fill for messages::create_topics_response::CreateTopicsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            topics: random
-                .vec(|random| messages::create_topics_response::CreatableTopicResult::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::create_topics_response::CreatableTopicResult::fill(random, version)
+            }),
         }
     }
 }
@@ -1238,7 +1355,9 @@ impl Fill for messages::create_topics_response::CreatableTopicResult {
             configs: if version >= 5 {
                 random.option(|random| {
                     random.vec(|random| {
-                        messages::create_topics_response::CreatableTopicConfigs::fill(random, version)
+                        messages::create_topics_response::CreatableTopicConfigs::fill(
+                            random, version,
+                        )
                     })
                 })
             } else {
@@ -1263,8 +1382,9 @@ impl Fill for messages::create_topics_response::CreatableTopicConfigs {
 impl Fill for messages::delete_acls_request::DeleteAclsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            filters: random
-                .vec(|random| messages::delete_acls_request::DeleteAclsFilter::fill(random, version)),
+            filters: random.vec(|random| {
+                messages::delete_acls_request::DeleteAclsFilter::fill(random, version)
+            }),
         }
     }
 }
@@ -1287,8 +1407,9 @@ impl Fill for messages::delete_acls_response::DeleteAclsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            filter_results: random
-                .vec(|random| messages::delete_acls_response::DeleteAclsFilterResult::fill(random, version)),
+            filter_results: random.vec(|random| {
+                messages::delete_acls_response::DeleteAclsFilterResult::fill(random, version)
+            }),
         }
     }
 }
@@ -1298,8 +1419,9 @@ impl Fill for messages::delete_acls_response::DeleteAclsFilterResult {
         Self {
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
-            matching_acls: random
-                .vec(|random| messages::delete_acls_response::DeleteAclsMatchingAcl::fill(random, version)),
+            matching_acls: random.vec(|random| {
+                messages::delete_acls_response::DeleteAclsMatchingAcl::fill(random, version)
+            }),
         }
     }
 }
@@ -1330,8 +1452,9 @@ impl Fill for messages::delete_groups_response::DeleteGroupsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            results: random
-                .vec(|random| messages::delete_groups_response::DeletableGroupResult::fill(random, version)),
+            results: random.vec(|random| {
+                messages::delete_groups_response::DeletableGroupResult::fill(random, version)
+            }),
         }
     }
 }
@@ -1341,7 +1464,11 @@ impl Fill for messages::delete_groups_response::DeletableGroupResult {
         Self {
             group_id: random.string(),
             error_code: ErrorCode(random.int() as i16),
-            error_message: if version == 3 { random.option(|random| random.string()) } else { None },
+            error_message: if version == 3 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
         }
     }
 }
@@ -1349,8 +1476,9 @@ impl Fill for messages::delete_groups_response::DeletableGroupResult {
 impl Fill for messages::delete_records_request::DeleteRecordsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            topics: random
-                .vec(|random| messages::delete_records_request::DeleteRecordsTopic::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::delete_records_request::DeleteRecordsTopic::fill(random, version)
+            }),
             timeout_ms: random.int() as i32,
         }
     }
@@ -1389,7 +1517,9 @@ impl Fill for messages::delete_records_response::DeleteRecordsTopicResult {
         Self {
             name: random.string(),
             partitions: random.vec(|random| {
-                messages::delete_records_response::DeleteRecordsPartitionResult::fill(random, version)
+                messages::delete_records_response::DeleteRecordsPartitionResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -1482,7 +1612,9 @@ impl Fill for messages::delete_share_group_state_response::DeleteShareGroupState
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             results: random.vec(|random| {
-                messages::delete_share_group_state_response::DeleteStateResult::fill(random, version)
+                messages::delete_share_group_state_response::DeleteStateResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -1513,11 +1645,17 @@ impl Fill for messages::delete_topics_request::DeleteTopicsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topics: if version == 6 {
-                random.vec(|random| messages::delete_topics_request::DeleteTopicState::fill(random, version))
+                random.vec(|random| {
+                    messages::delete_topics_request::DeleteTopicState::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
-            topic_names: if version <= 5 { random.vec(|random| random.string()) } else { Vec::new() },
+            topic_names: if version <= 5 {
+                random.vec(|random| random.string())
+            } else {
+                Vec::new()
+            },
             timeout_ms: random.int() as i32,
         }
     }
@@ -1533,8 +1671,9 @@ impl Fill for messages::delete_topics_response::DeleteTopicsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            responses: random
-                .vec(|random| messages::delete_topics_response::DeletableTopicResult::fill(random, version)),
+            responses: random.vec(|random| {
+                messages::delete_topics_response::DeletableTopicResult::fill(random, version)
+            }),
         }
     }
 }
@@ -1542,10 +1681,18 @@ impl Fill for messages::delete_topics_response::DeleteTopicsResponse {
 impl Fill for messages::delete_topics_response::DeletableTopicResult {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            name: if version == 6 { random.option(|random| random.string()) } else { Some(random.string()) },
+            name: if version == 6 {
+                random.option(|random| random.string())
+            } else {
+                Some(random.string())
+            },
             topic_id: if version == 6 { Uuid(random.bytes()) } else { Uuid::ZERO },
             error_code: ErrorCode(random.int() as i16),
-            error_message: if version >= 5 { random.option(|random| random.string()) } else { None },
+            error_message: if version >= 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
         }
     }
 }
@@ -1570,8 +1717,9 @@ impl Fill for messages::describe_acls_response::DescribeAclsResponse {
             throttle_time_ms: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
-            resources: random
-                .vec(|random| messages::describe_acls_response::DescribeAclsResource::fill(random, version)),
+            resources: random.vec(|random| {
+                messages::describe_acls_response::DescribeAclsResource::fill(random, version)
+            }),
         }
     }
 }
@@ -1582,8 +1730,9 @@ impl Fill for messages::describe_acls_response::DescribeAclsResource {
             resource_type: random.int() as i8,
             resource_name: random.string(),
             pattern_type: random.int() as i8,
-            acls: random
-                .vec(|random| messages::describe_acls_response::AclDescription::fill(random, version)),
+            acls: random.vec(|random| {
+                messages::describe_acls_response::AclDescription::fill(random, version)
+            }),
         }
     }
 }
@@ -1602,8 +1751,9 @@ impl Fill for messages::describe_acls_response::AclDescription {
 impl Fill for messages::describe_client_quotas_request::DescribeClientQuotasRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            components: random
-                .vec(|random| messages::describe_client_quotas_request::ComponentData::fill(random, version)),
+            components: random.vec(|random| {
+                messages::describe_client_quotas_request::ComponentData::fill(random, version)
+            }),
             strict: random.bool(),
         }
     }
@@ -1626,8 +1776,9 @@ impl Fill for messages::describe_client_quotas_response::DescribeClientQuotasRes
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
             entries: random.option(|random| {
-                random
-                    .vec(|random| messages::describe_client_quotas_response::EntryData::fill(random, version))
+                random.vec(|random| {
+                    messages::describe_client_quotas_response::EntryData::fill(random, version)
+                })
             }),
         }
     }
@@ -1636,10 +1787,12 @@ impl Fill for messages::describe_client_quotas_response::DescribeClientQuotasRes
 impl Fill for messages::describe_client_quotas_response::EntryData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            entity: random
-                .vec(|random| messages::describe_client_quotas_response::EntityData::fill(random, version)),
-            values: random
-                .vec(|random| messages::describe_client_quotas_response::ValueData::fill(random, version)),
+            entity: random.vec(|random| {
+                messages::describe_client_quotas_response::EntityData::fill(random, version)
+            }),
+            values: random.vec(|random| {
+                messages::describe_client_quotas_response::ValueData::fill(random, version)
+            }),
         }
     }
 }
@@ -1736,7 +1889,9 @@ impl Fill for messages::describe_configs_response::DescribeConfigsResult {
             resource_type: random.int() as i8,
             resource_name: random.string(),
             configs: random.vec(|random| {
-                messages::describe_configs_response::DescribeConfigsResourceResult::fill(random, version)
+                messages::describe_configs_response::DescribeConfigsResourceResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -1798,7 +1953,9 @@ impl Fill for messages::describe_delegation_token_response::DescribeDelegationTo
         Self {
             error_code: ErrorCode(random.int() as i16),
             tokens: random.vec(|random| {
-                messages::describe_delegation_token_response::DescribedDelegationToken::fill(random, version)
+                messages::describe_delegation_token_response::DescribedDelegationToken::fill(
+                    random, version,
+                )
             }),
             throttle_time_ms: random.int() as i32,
         }
@@ -1810,8 +1967,16 @@ impl Fill for messages::describe_delegation_token_response::DescribedDelegationT
         Self {
             principal_type: random.string(),
             principal_name: random.string(),
-            token_requester_principal_type: if version == 3 { random.string() } else { String::new() },
-            token_requester_principal_name: if version == 3 { random.string() } else { String::new() },
+            token_requester_principal_type: if version == 3 {
+                random.string()
+            } else {
+                String::new()
+            },
+            token_requester_principal_name: if version == 3 {
+                random.string()
+            } else {
+                String::new()
+            },
             issue_timestamp: random.int(),
             expiry_timestamp: random.int(),
             max_timestamp: random.int(),
@@ -1845,8 +2010,9 @@ impl Fill for messages::describe_groups_response::DescribeGroupsResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: if version >= 1 { random.int() as i32 } else { 0 },
-            groups: random
-                .vec(|random| messages::describe_groups_response::DescribedGroup::fill(random, version)),
+            groups: random.vec(|random| {
+                messages::describe_groups_response::DescribedGroup::fill(random, version)
+            }),
         }
     }
 }
@@ -1855,7 +2021,11 @@ impl Fill for messages::describe_groups_response::DescribedGroup {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             error_code: ErrorCode(random.int() as i16),
-            error_message: if version == 6 { random.option(|random| random.string()) } else { None },
+            error_message: if version == 6 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             group_id: random.string(),
             group_state: random.string(),
             protocol_type: random.string(),
@@ -1872,7 +2042,11 @@ impl Fill for messages::describe_groups_response::DescribedGroupMember {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             member_id: random.string(),
-            group_instance_id: if version >= 4 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 4 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             client_id: random.string(),
             client_host: random.string(),
             member_metadata: Bytes::from(random.payload()),
@@ -1886,7 +2060,9 @@ impl Fill for messages::describe_log_dirs_request::DescribeLogDirsRequest {
         Self {
             topics: random.option(|random| {
                 random.vec(|random| {
-                    messages::describe_log_dirs_request::DescribableLogDirTopic::fill(random, version)
+                    messages::describe_log_dirs_request::DescribableLogDirTopic::fill(
+                        random, version,
+                    )
                 })
             }),
         }
@@ -1931,7 +2107,9 @@ impl Fill for messages::describe_log_dirs_response::DescribeLogDirsTopic {
         Self {
             name: random.string(),
             partitions: random.vec(|random| {
-                messages::describe_log_dirs_response::DescribeLogDirsPartition::fill(random, version)
+                messages::describe_log_dirs_response::DescribeLogDirsPartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -1951,8 +2129,9 @@ impl Fill for messages::describe_log_dirs_response::DescribeLogDirsPartition {
 impl Fill for messages::describe_producers_request::DescribeProducersRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            topics: random
-                .vec(|random| messages::describe_producers_request::TopicRequest::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::describe_producers_request::TopicRequest::fill(random, version)
+            }),
         }
     }
 }
@@ -1967,8 +2146,9 @@ impl Fill for messages::describe_producers_response::DescribeProducersResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            topics: random
-                .vec(|random| messages::describe_producers_response::TopicResponse::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::describe_producers_response::TopicResponse::fill(random, version)
+            }),
         }
     }
 }
@@ -1990,8 +2170,9 @@ impl Fill for messages::describe_producers_response::PartitionResponse {
             partition_index: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
-            active_producers: random
-                .vec(|random| messages::describe_producers_response::ProducerState::fill(random, version)),
+            active_producers: random.vec(|random| {
+                messages::describe_producers_response::ProducerState::fill(random, version)
+            }),
         }
     }
 }
@@ -2012,7 +2193,8 @@ impl Fill for messages::describe_producers_response::ProducerState {
 impl Fill for messages::describe_quorum_request::DescribeQuorumRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            topics: random.vec(|random| messages::describe_quorum_request::TopicData::fill(random, version)),
+            topics: random
+                .vec(|random| messages::describe_quorum_request::TopicData::fill(random, version)),
         }
     }
 }
@@ -2021,8 +2203,9 @@ impl Fill for messages::describe_quorum_request::TopicData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_name: random.string(),
-            partitions: random
-                .vec(|random| messages::describe_quorum_request::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::describe_quorum_request::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -2042,7 +2225,8 @@ impl Fill for messages::describe_quorum_response::DescribeQuorumResponse {
             } else {
                 Some(String::new())
             },
-            topics: random.vec(|random| messages::describe_quorum_response::TopicData::fill(random, version)),
+            topics: random
+                .vec(|random| messages::describe_quorum_response::TopicData::fill(random, version)),
             nodes: if version == 2 {
                 random.vec(|random| messages::describe_quorum_response::Node::fill(random, version))
             } else {
@@ -2056,8 +2240,9 @@ impl Fill for messages::describe_quorum_response::TopicData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_name: random.string(),
-            partitions: random
-                .vec(|random| messages::describe_quorum_response::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::describe_quorum_response::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -2075,10 +2260,12 @@ impl Fill for messages::describe_quorum_response::PartitionData {
             leader_id: random.int() as i32,
             leader_epoch: random.int() as i32,
             high_watermark: random.int(),
-            current_voters: random
-                .vec(|random| messages::describe_quorum_response::ReplicaState::fill(random, version)),
-            observers: random
-                .vec(|random| messages::describe_quorum_response::ReplicaState::fill(random, version)),
+            current_voters: random.vec(|random| {
+                messages::describe_quorum_response::ReplicaState::fill(random, version)
+            }),
+            observers: random.vec(|random| {
+                messages::describe_quorum_response::ReplicaState::fill(random, version)
+            }),
         }
     }
 }
@@ -2123,7 +2310,9 @@ impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroup
     }
 }
 
-impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup {
+impl Fill
+    for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self { group_id: random.string(),
 topics: random.option(|random| random.vec(|random| messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic::fill(random, version))),
@@ -2131,7 +2320,9 @@ topics: random.option(|random| random.vec(|random| messages::describe_share_grou
     }
 }
 
-impl Fill for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic {
+impl Fill
+    for messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { topic_name: random.string(), partitions: random.vec(|random| random.int() as i32) }
     }
@@ -2150,7 +2341,9 @@ impl Fill for messages::describe_share_group_offsets_response::DescribeShareGrou
     }
 }
 
-impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup {
+impl Fill
+    for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             group_id: random.string(),
@@ -2165,7 +2358,9 @@ impl Fill for messages::describe_share_group_offsets_response::DescribeShareGrou
     }
 }
 
-impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseTopic {
+impl Fill
+    for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseTopic
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self { topic_name: random.string(),
 topic_id: Uuid(random.bytes()),
@@ -2174,7 +2369,9 @@ partitions: random.vec(|random| messages::describe_share_group_offsets_response:
     }
 }
 
-impl Fill for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition {
+impl Fill
+    for messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponsePartition
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             partition_index: random.int() as i32,
@@ -2194,8 +2391,9 @@ impl Fill for messages::describe_topic_partitions_request::DescribeTopicPartitio
                 messages::describe_topic_partitions_request::TopicRequest::fill(random, version)
             }),
             response_partition_limit: random.int() as i32,
-            cursor: random
-                .option(|random| messages::describe_topic_partitions_request::Cursor::fill(random, version)),
+            cursor: random.option(|random| {
+                messages::describe_topic_partitions_request::Cursor::fill(random, version)
+            }),
         }
     }
 }
@@ -2244,7 +2442,9 @@ impl Fill for messages::describe_topic_partitions_response::DescribeTopicPartiti
     }
 }
 
-impl Fill for messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition {
+impl Fill
+    for messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self {
             error_code: ErrorCode(random.int() as i16),
@@ -2253,7 +2453,8 @@ impl Fill for messages::describe_topic_partitions_response::DescribeTopicPartiti
             leader_epoch: random.int() as i32,
             replica_nodes: random.vec(|random| random.int() as i32),
             isr_nodes: random.vec(|random| random.int() as i32),
-            eligible_leader_replicas: random.option(|random| random.vec(|random| random.int() as i32)),
+            eligible_leader_replicas: random
+                .option(|random| random.vec(|random| random.int() as i32)),
             last_known_elr: random.option(|random| random.vec(|random| random.int() as i32)),
             offline_replicas: random.vec(|random| random.int() as i32),
         }
@@ -2293,8 +2494,9 @@ impl Fill for messages::describe_transactions_response::TransactionState {
             transaction_start_time_ms: random.int(),
             producer_id: random.int(),
             producer_epoch: random.int() as i16,
-            topics: random
-                .vec(|random| messages::describe_transactions_response::TopicData::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::describe_transactions_response::TopicData::fill(random, version)
+            }),
         }
     }
 }
@@ -2305,12 +2507,16 @@ impl Fill for messages::describe_transactions_response::TopicData {
     }
 }
 
-impl Fill for messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest {
+impl Fill
+    for messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             users: random.option(|random| {
                 random.vec(|random| {
-                    messages::describe_user_scram_credentials_request::UserName::fill(random, version)
+                    messages::describe_user_scram_credentials_request::UserName::fill(
+                        random, version,
+                    )
                 })
             }),
         }
@@ -2323,7 +2529,9 @@ impl Fill for messages::describe_user_scram_credentials_request::UserName {
     }
 }
 
-impl Fill for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse {
+impl Fill
+    for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResponse
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
@@ -2338,14 +2546,18 @@ impl Fill for messages::describe_user_scram_credentials_response::DescribeUserSc
     }
 }
 
-impl Fill for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult {
+impl Fill
+    for messages::describe_user_scram_credentials_response::DescribeUserScramCredentialsResult
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             user: random.string(),
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
             credential_infos: random.vec(|random| {
-                messages::describe_user_scram_credentials_response::CredentialInfo::fill(random, version)
+                messages::describe_user_scram_credentials_response::CredentialInfo::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -2362,7 +2574,9 @@ impl Fill for messages::elect_leaders_request::ElectLeadersRequest {
         Self {
             election_type: if version >= 1 { random.int() as i8 } else { 0 },
             topic_partitions: random.option(|random| {
-                random.vec(|random| messages::elect_leaders_request::TopicPartitions::fill(random, version))
+                random.vec(|random| {
+                    messages::elect_leaders_request::TopicPartitions::fill(random, version)
+                })
             }),
             timeout_ms: random.int() as i32,
         }
@@ -2380,8 +2594,9 @@ impl Fill for messages::elect_leaders_response::ElectLeadersResponse {
         Self {
             throttle_time_ms: random.int() as i32,
             error_code: if version >= 1 { ErrorCode(random.int() as i16) } else { ErrorCode::NONE },
-            replica_election_results: random
-                .vec(|random| messages::elect_leaders_response::ReplicaElectionResult::fill(random, version)),
+            replica_election_results: random.vec(|random| {
+                messages::elect_leaders_response::ReplicaElectionResult::fill(random, version)
+            }),
         }
     }
 }
@@ -2390,8 +2605,9 @@ impl Fill for messages::elect_leaders_response::ReplicaElectionResult {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic: random.string(),
-            partition_result: random
-                .vec(|random| messages::elect_leaders_response::PartitionResult::fill(random, version)),
+            partition_result: random.vec(|random| {
+                messages::elect_leaders_response::PartitionResult::fill(random, version)
+            }),
         }
     }
 }
@@ -2482,7 +2698,8 @@ impl Fill for messages::fetch_request::FetchTopic {
         Self {
             topic: if version <= 12 { random.string() } else { String::new() },
             topic_id: if version >= 13 { Uuid(random.bytes()) } else { Uuid::ZERO },
-            partitions: random.vec(|random| messages::fetch_request::FetchPartition::fill(random, version)),
+            partitions: random
+                .vec(|random| messages::fetch_request::FetchPartition::fill(random, version)),
         }
     }
 }
@@ -2518,8 +2735,9 @@ impl Fill for messages::fetch_response::FetchResponse {
             throttle_time_ms: random.int() as i32,
             error_code: if version >= 7 { ErrorCode(random.int() as i16) } else { ErrorCode::NONE },
             session_id: if version >= 7 { random.int() as i32 } else { 0 },
-            responses: random
-                .vec(|random| messages::fetch_response::FetchableTopicResponse::fill(random, version)),
+            responses: random.vec(|random| {
+                messages::fetch_response::FetchableTopicResponse::fill(random, version)
+            }),
             node_endpoints: if version >= 16 {
                 random.vec(|random| messages::fetch_response::NodeEndpoint::fill(random, version))
             } else {
@@ -2534,7 +2752,8 @@ impl Fill for messages::fetch_response::FetchableTopicResponse {
         Self {
             topic: if version <= 12 { random.string() } else { String::new() },
             topic_id: if version >= 13 { Uuid(random.bytes()) } else { Uuid::ZERO },
-            partitions: random.vec(|random| messages::fetch_response::PartitionData::fill(random, version)),
+            partitions: random
+                .vec(|random| messages::fetch_response::PartitionData::fill(random, version)),
         }
     }
 }
@@ -2563,7 +2782,9 @@ impl Fill for messages::fetch_response::PartitionData {
                 messages::fetch_response::SnapshotId::default()
             },
             aborted_transactions: random.option(|random| {
-                random.vec(|random| messages::fetch_response::AbortedTransaction::fill(random, version))
+                random.vec(|random| {
+                    messages::fetch_response::AbortedTransaction::fill(random, version)
+                })
             }),
             preferred_read_replica: if version >= 11 { random.int() as i32 } else { -1 },
             records: random.option(|random| Bytes::from(random.payload())),
@@ -2611,7 +2832,11 @@ impl Fill for messages::find_coordinator_request::FindCoordinatorRequest {
         Self {
             key: if version <= 3 { random.string() } else { String::new() },
             key_type: if version >= 1 { random.int() as i8 } else { 0 },
-            coordinator_keys: if version >= 4 { random.vec(|random| random.string()) } else { Vec::new() },
+            coordinator_keys: if version >= 4 {
+                random.vec(|random| random.string())
+            } else {
+                Vec::new()
+            },
         }
     }
 }
@@ -2630,7 +2855,9 @@ impl Fill for messages::find_coordinator_response::FindCoordinatorResponse {
             host: if version <= 3 { random.string() } else { String::new() },
             port: if version <= 3 { random.int() as i32 } else { 0 },
             coordinators: if version >= 4 {
-                random.vec(|random| messages::find_coordinator_response::Coordinator::fill(random, version))
+                random.vec(|random| {
+                    messages::find_coordinator_response::Coordinator::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -2687,8 +2914,9 @@ impl Fill for messages::group_metadata_value::GroupMetadataValue {
             protocol: random.option(|random| random.string()),
             leader: random.option(|random| random.string()),
             current_state_timestamp: if version >= 2 { random.int() } else { -1 },
-            members: random
-                .vec(|random| messages::group_metadata_value::MemberMetadata::fill(random, version)),
+            members: random.vec(|random| {
+                messages::group_metadata_value::MemberMetadata::fill(random, version)
+            }),
         }
     }
 }
@@ -2697,7 +2925,11 @@ impl Fill for messages::group_metadata_value::MemberMetadata {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             member_id: random.string(),
-            group_instance_id: if version >= 3 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 3 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             client_id: random.string(),
             client_host: random.string(),
             rebalance_timeout: if version >= 1 { random.int() as i32 } else { -1 },
@@ -2714,7 +2946,11 @@ impl Fill for messages::heartbeat_request::HeartbeatRequest {
             group_id: random.string(),
             generation_id: random.int() as i32,
             member_id: random.string(),
-            group_instance_id: if version >= 3 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 3 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
         }
     }
 }
@@ -2732,7 +2968,9 @@ impl Fill for messages::incremental_alter_configs_request::IncrementalAlterConfi
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             resources: random.vec(|random| {
-                messages::incremental_alter_configs_request::AlterConfigsResource::fill(random, version)
+                messages::incremental_alter_configs_request::AlterConfigsResource::fill(
+                    random, version,
+                )
             }),
             validate_only: random.bool(),
         }
@@ -2816,7 +3054,9 @@ impl Fill for messages::initialize_share_group_state_request::InitializeShareGro
         Self {
             group_id: random.string(),
             topics: random.vec(|random| {
-                messages::initialize_share_group_state_request::InitializeStateData::fill(random, version)
+                messages::initialize_share_group_state_request::InitializeStateData::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -2835,7 +3075,11 @@ impl Fill for messages::initialize_share_group_state_request::InitializeStateDat
 
 impl Fill for messages::initialize_share_group_state_request::PartitionData {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { partition: random.int() as i32, state_epoch: random.int() as i32, start_offset: random.int() }
+        Self {
+            partition: random.int() as i32,
+            state_epoch: random.int() as i32,
+            start_offset: random.int(),
+        }
     }
 }
 
@@ -2843,7 +3087,9 @@ impl Fill for messages::initialize_share_group_state_response::InitializeShareGr
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             results: random.vec(|random| {
-                messages::initialize_share_group_state_response::InitializeStateResult::fill(random, version)
+                messages::initialize_share_group_state_response::InitializeStateResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -2854,7 +3100,9 @@ impl Fill for messages::initialize_share_group_state_response::InitializeStateRe
         Self {
             topic_id: Uuid(random.bytes()),
             partitions: random.vec(|random| {
-                messages::initialize_share_group_state_response::PartitionResult::fill(random, version)
+                messages::initialize_share_group_state_response::PartitionResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -2877,10 +3125,15 @@ impl Fill for messages::join_group_request::JoinGroupRequest {
             session_timeout_ms: random.int() as i32,
             rebalance_timeout_ms: if version >= 1 { random.int() as i32 } else { -1 },
             member_id: random.string(),
-            group_instance_id: if version >= 5 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             protocol_type: random.string(),
-            protocols: random
-                .vec(|random| messages::join_group_request::JoinGroupRequestProtocol::fill(random, version)),
+            protocols: random.vec(|random| {
+                messages::join_group_request::JoinGroupRequestProtocol::fill(random, version)
+            }),
             reason: if version >= 8 { random.option(|random| random.string()) } else { None },
         }
     }
@@ -2898,7 +3151,11 @@ impl Fill for messages::join_group_response::JoinGroupResponse {
             throttle_time_ms: if version >= 2 { random.int() as i32 } else { 0 },
             error_code: ErrorCode(random.int() as i16),
             generation_id: random.int() as i32,
-            protocol_type: if version >= 7 { random.option(|random| random.string()) } else { None },
+            protocol_type: if version >= 7 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             protocol_name: if version >= 7 {
                 random.option(|random| random.string())
             } else {
@@ -2907,8 +3164,9 @@ impl Fill for messages::join_group_response::JoinGroupResponse {
             leader: random.string(),
             skip_assignment: if version == 9 { random.bool() } else { false },
             member_id: random.string(),
-            members: random
-                .vec(|random| messages::join_group_response::JoinGroupResponseMember::fill(random, version)),
+            members: random.vec(|random| {
+                messages::join_group_response::JoinGroupResponseMember::fill(random, version)
+            }),
         }
     }
 }
@@ -2917,7 +3175,11 @@ impl Fill for messages::join_group_response::JoinGroupResponseMember {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             member_id: random.string(),
-            group_instance_id: if version >= 5 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             metadata: Bytes::from(random.payload()),
         }
     }
@@ -2933,7 +3195,9 @@ impl Fill for messages::leader_and_isr_request::LeaderAndIsrRequest {
             r#type: if version >= 5 { random.int() as i8 } else { 0 },
             ungrouped_partition_states: if version <= 1 {
                 random.vec(|random| {
-                    messages::leader_and_isr_request::LeaderAndIsrPartitionState::fill(random, version)
+                    messages::leader_and_isr_request::LeaderAndIsrPartitionState::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
@@ -2967,7 +3231,11 @@ impl Fill for messages::leader_and_isr_request::LeaderAndIsrTopicState {
 
 impl Fill for messages::leader_and_isr_request::LeaderAndIsrLiveLeader {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { broker_id: random.int() as i32, host_name: random.string(), port: random.int() as i32 }
+        Self {
+            broker_id: random.int() as i32,
+            host_name: random.string(),
+            port: random.int() as i32,
+        }
     }
 }
 
@@ -2982,7 +3250,11 @@ impl Fill for messages::leader_and_isr_request::LeaderAndIsrPartitionState {
             isr: random.vec(|random| random.int() as i32),
             partition_epoch: random.int() as i32,
             replicas: random.vec(|random| random.int() as i32),
-            adding_replicas: if version >= 3 { random.vec(|random| random.int() as i32) } else { Vec::new() },
+            adding_replicas: if version >= 3 {
+                random.vec(|random| random.int() as i32)
+            } else {
+                Vec::new()
+            },
             removing_replicas: if version >= 3 {
                 random.vec(|random| random.int() as i32)
             } else {
@@ -3000,7 +3272,9 @@ impl Fill for messages::leader_and_isr_response::LeaderAndIsrResponse {
             error_code: ErrorCode(random.int() as i16),
             partition_errors: if version <= 4 {
                 random.vec(|random| {
-                    messages::leader_and_isr_response::LeaderAndIsrPartitionError::fill(random, version)
+                    messages::leader_and_isr_response::LeaderAndIsrPartitionError::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
@@ -3043,7 +3317,9 @@ impl Fill for messages::leave_group_request::LeaveGroupRequest {
             group_id: random.string(),
             member_id: if version <= 2 { random.string() } else { String::new() },
             members: if version >= 3 {
-                random.vec(|random| messages::leave_group_request::MemberIdentity::fill(random, version))
+                random.vec(|random| {
+                    messages::leave_group_request::MemberIdentity::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -3067,7 +3343,9 @@ impl Fill for messages::leave_group_response::LeaveGroupResponse {
             throttle_time_ms: if version >= 1 { random.int() as i32 } else { 0 },
             error_code: ErrorCode(random.int() as i16),
             members: if version >= 3 {
-                random.vec(|random| messages::leave_group_response::MemberResponse::fill(random, version))
+                random.vec(|random| {
+                    messages::leave_group_response::MemberResponse::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -3088,7 +3366,11 @@ impl Fill for messages::leave_group_response::MemberResponse {
 impl Fill for messages::list_config_resources_request::ListConfigResourcesRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            resource_types: if version == 1 { random.vec(|random| random.int() as i8) } else { Vec::new() },
+            resource_types: if version == 1 {
+                random.vec(|random| random.int() as i8)
+            } else {
+                Vec::new()
+            },
         }
     }
 }
@@ -3117,8 +3399,16 @@ impl Fill for messages::list_config_resources_response::ConfigResource {
 impl Fill for messages::list_groups_request::ListGroupsRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            states_filter: if version >= 4 { random.vec(|random| random.string()) } else { Vec::new() },
-            types_filter: if version == 5 { random.vec(|random| random.string()) } else { Vec::new() },
+            states_filter: if version >= 4 {
+                random.vec(|random| random.string())
+            } else {
+                Vec::new()
+            },
+            types_filter: if version == 5 {
+                random.vec(|random| random.string())
+            } else {
+                Vec::new()
+            },
         }
     }
 }
@@ -3128,7 +3418,8 @@ impl Fill for messages::list_groups_response::ListGroupsResponse {
         Self {
             throttle_time_ms: if version >= 1 { random.int() as i32 } else { 0 },
             error_code: ErrorCode(random.int() as i16),
-            groups: random.vec(|random| messages::list_groups_response::ListedGroup::fill(random, version)),
+            groups: random
+                .vec(|random| messages::list_groups_response::ListedGroup::fill(random, version)),
         }
     }
 }
@@ -3149,8 +3440,9 @@ impl Fill for messages::list_offsets_request::ListOffsetsRequest {
         Self {
             replica_id: random.int() as i32,
             isolation_level: if version >= 2 { random.int() as i8 } else { 0 },
-            topics: random
-                .vec(|random| messages::list_offsets_request::ListOffsetsTopic::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::list_offsets_request::ListOffsetsTopic::fill(random, version)
+            }),
             timeout_ms: if version >= 10 { random.int() as i32 } else { 0 },
         }
     }
@@ -3160,8 +3452,9 @@ impl Fill for messages::list_offsets_request::ListOffsetsTopic {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             name: random.string(),
-            partitions: random
-                .vec(|random| messages::list_offsets_request::ListOffsetsPartition::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::list_offsets_request::ListOffsetsPartition::fill(random, version)
+            }),
         }
     }
 }
@@ -3291,8 +3584,9 @@ impl Fill for messages::list_transactions_response::ListTransactionsResponse {
             throttle_time_ms: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
             unknown_state_filters: random.vec(|random| random.string()),
-            transaction_states: random
-                .vec(|random| messages::list_transactions_response::TransactionState::fill(random, version)),
+            transaction_states: random.vec(|random| {
+                messages::list_transactions_response::TransactionState::fill(random, version)
+            }),
         }
     }
 }
@@ -3312,15 +3606,14 @@ impl Fill for messages::metadata_request::MetadataRequest {
         Self {
             topics: if version >= 1 {
                 random.option(|random| {
-                    random
-                        .vec(|random| messages::metadata_request::MetadataRequestTopic::fill(random, version))
-                })
-            } else {
-                Some(
                     random.vec(|random| {
                         messages::metadata_request::MetadataRequestTopic::fill(random, version)
-                    }),
-                )
+                    })
+                })
+            } else {
+                Some(random.vec(|random| {
+                    messages::metadata_request::MetadataRequestTopic::fill(random, version)
+                }))
             },
             allow_auto_topic_creation: if version >= 4 { random.bool() } else { true },
             include_cluster_authorized_operations: if (8..=10).contains(&version) {
@@ -3337,7 +3630,11 @@ impl Fill for messages::metadata_request::MetadataRequestTopic {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_id: if version >= 10 { Uuid(random.bytes()) } else { Uuid::ZERO },
-            name: if version >= 10 { random.option(|random| random.string()) } else { Some(random.string()) },
+            name: if version >= 10 {
+                random.option(|random| random.string())
+            } else {
+                Some(random.string())
+            },
         }
     }
 }
@@ -3346,18 +3643,24 @@ impl Fill for messages::metadata_response::MetadataResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: if version >= 3 { random.int() as i32 } else { 0 },
-            brokers: random
-                .vec(|random| messages::metadata_response::MetadataResponseBroker::fill(random, version)),
+            brokers: random.vec(|random| {
+                messages::metadata_response::MetadataResponseBroker::fill(random, version)
+            }),
             cluster_id: if version >= 2 { random.option(|random| random.string()) } else { None },
             controller_id: if version >= 1 { random.int() as i32 } else { -1 },
-            topics: random
-                .vec(|random| messages::metadata_response::MetadataResponseTopic::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::metadata_response::MetadataResponseTopic::fill(random, version)
+            }),
             cluster_authorized_operations: if (8..=10).contains(&version) {
                 random.int() as i32
             } else {
                 i32::MIN
             },
-            error_code: if version == 13 { ErrorCode(random.int() as i16) } else { ErrorCode::NONE },
+            error_code: if version == 13 {
+                ErrorCode(random.int() as i16)
+            } else {
+                ErrorCode::NONE
+            },
         }
     }
 }
@@ -3377,11 +3680,16 @@ impl Fill for messages::metadata_response::MetadataResponseTopic {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             error_code: ErrorCode(random.int() as i16),
-            name: if version >= 12 { random.option(|random| random.string()) } else { Some(random.string()) },
+            name: if version >= 12 {
+                random.option(|random| random.string())
+            } else {
+                Some(random.string())
+            },
             topic_id: if version >= 10 { Uuid(random.bytes()) } else { Uuid::ZERO },
             is_internal: if version >= 1 { random.bool() } else { false },
-            partitions: random
-                .vec(|random| messages::metadata_response::MetadataResponsePartition::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::metadata_response::MetadataResponsePartition::fill(random, version)
+            }),
             topic_authorized_operations: if version >= 8 { random.int() as i32 } else { i32::MIN },
         }
     }
@@ -3417,7 +3725,11 @@ impl Fill for messages::offset_commit_request::OffsetCommitRequest {
             group_id: random.string(),
             generation_id_or_member_epoch: random.int() as i32,
             member_id: random.string(),
-            group_instance_id: if version >= 7 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 7 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             retention_time_ms: if version <= 4 { random.int() } else { -1 },
             topics: random.vec(|random| {
                 messages::offset_commit_request::OffsetCommitRequestTopic::fill(random, version)
@@ -3466,7 +3778,9 @@ impl Fill for messages::offset_commit_response::OffsetCommitResponseTopic {
             name: if version <= 9 { random.string() } else { String::new() },
             topic_id: if version == 10 { Uuid(random.bytes()) } else { Uuid::ZERO },
             partitions: random.vec(|random| {
-                messages::offset_commit_response::OffsetCommitResponsePartition::fill(random, version)
+                messages::offset_commit_response::OffsetCommitResponsePartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3536,7 +3850,9 @@ impl Fill for messages::offset_delete_response::OffsetDeleteResponseTopic {
         Self {
             name: random.string(),
             partitions: random.vec(|random| {
-                messages::offset_delete_response::OffsetDeleteResponsePartition::fill(random, version)
+                messages::offset_delete_response::OffsetDeleteResponsePartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3556,12 +3872,16 @@ impl Fill for messages::offset_fetch_request::OffsetFetchRequest {
                 if version >= 2 {
                     random.option(|random| {
                         random.vec(|random| {
-                            messages::offset_fetch_request::OffsetFetchRequestTopic::fill(random, version)
+                            messages::offset_fetch_request::OffsetFetchRequestTopic::fill(
+                                random, version,
+                            )
                         })
                     })
                 } else {
                     Some(random.vec(|random| {
-                        messages::offset_fetch_request::OffsetFetchRequestTopic::fill(random, version)
+                        messages::offset_fetch_request::OffsetFetchRequestTopic::fill(
+                            random, version,
+                        )
                     }))
                 }
             } else {
@@ -3678,7 +3998,9 @@ impl Fill for messages::offset_fetch_response::OffsetFetchResponseTopics {
             name: if version <= 9 { random.string() } else { String::new() },
             topic_id: if version == 10 { Uuid(random.bytes()) } else { Uuid::ZERO },
             partitions: random.vec(|random| {
-                messages::offset_fetch_response::OffsetFetchResponsePartitions::fill(random, version)
+                messages::offset_fetch_response::OffsetFetchResponsePartitions::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3701,7 +4023,9 @@ impl Fill for messages::offset_for_leader_epoch_request::OffsetForLeaderEpochReq
         Self {
             replica_id: if version >= 3 { random.int() as i32 } else { -2 },
             topics: random.vec(|random| {
-                messages::offset_for_leader_epoch_request::OffsetForLeaderTopic::fill(random, version)
+                messages::offset_for_leader_epoch_request::OffsetForLeaderTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3712,7 +4036,9 @@ impl Fill for messages::offset_for_leader_epoch_request::OffsetForLeaderTopic {
         Self {
             topic: random.string(),
             partitions: random.vec(|random| {
-                messages::offset_for_leader_epoch_request::OffsetForLeaderPartition::fill(random, version)
+                messages::offset_for_leader_epoch_request::OffsetForLeaderPartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3733,7 +4059,9 @@ impl Fill for messages::offset_for_leader_epoch_response::OffsetForLeaderEpochRe
         Self {
             throttle_time_ms: random.int() as i32,
             topics: random.vec(|random| {
-                messages::offset_for_leader_epoch_response::OffsetForLeaderTopicResult::fill(random, version)
+                messages::offset_for_leader_epoch_response::OffsetForLeaderTopicResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3778,23 +4106,28 @@ impl Fill for messages::produce_request::TopicProduceData {
         Self {
             name: if version <= 12 { random.string() } else { String::new() },
             topic_id: if version == 13 { Uuid(random.bytes()) } else { Uuid::ZERO },
-            partition_data: random
-                .vec(|random| messages::produce_request::PartitionProduceData::fill(random, version)),
+            partition_data: random.vec(|random| {
+                messages::produce_request::PartitionProduceData::fill(random, version)
+            }),
         }
     }
 }
 
 impl Fill for messages::produce_request::PartitionProduceData {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { index: random.int() as i32, records: random.option(|random| Bytes::from(random.payload())) }
+        Self {
+            index: random.int() as i32,
+            records: random.option(|random| Bytes::from(random.payload())),
+        }
     }
 }
 
 impl Fill for messages::produce_response::ProduceResponse {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            responses: random
-                .vec(|random| messages::produce_response::TopicProduceResponse::fill(random, version)),
+            responses: random.vec(|random| {
+                messages::produce_response::TopicProduceResponse::fill(random, version)
+            }),
             throttle_time_ms: random.int() as i32,
             node_endpoints: if version >= 10 {
                 random.vec(|random| messages::produce_response::NodeEndpoint::fill(random, version))
@@ -3810,8 +4143,9 @@ impl Fill for messages::produce_response::TopicProduceResponse {
         Self {
             name: if version <= 12 { random.string() } else { String::new() },
             topic_id: if version == 13 { Uuid(random.bytes()) } else { Uuid::ZERO },
-            partition_responses: random
-                .vec(|random| messages::produce_response::PartitionProduceResponse::fill(random, version)),
+            partition_responses: random.vec(|random| {
+                messages::produce_response::PartitionProduceResponse::fill(random, version)
+            }),
         }
     }
 }
@@ -3831,7 +4165,11 @@ impl Fill for messages::produce_response::PartitionProduceResponse {
             } else {
                 Vec::new()
             },
-            error_message: if version >= 8 { random.option(|random| random.string()) } else { None },
+            error_message: if version >= 8 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             current_leader: if version >= 10 {
                 messages::produce_response::LeaderIdAndEpoch::fill(random, version)
             } else {
@@ -3889,8 +4227,9 @@ impl Fill for messages::read_share_group_state_request::ReadShareGroupStateReque
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             group_id: random.string(),
-            topics: random
-                .vec(|random| messages::read_share_group_state_request::ReadStateData::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::read_share_group_state_request::ReadStateData::fill(random, version)
+            }),
         }
     }
 }
@@ -3899,8 +4238,9 @@ impl Fill for messages::read_share_group_state_request::ReadStateData {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_id: Uuid(random.bytes()),
-            partitions: random
-                .vec(|random| messages::read_share_group_state_request::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::read_share_group_state_request::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -3940,8 +4280,9 @@ impl Fill for messages::read_share_group_state_response::PartitionResult {
             error_message: random.option(|random| random.string()),
             state_epoch: random.int() as i32,
             start_offset: random.int(),
-            state_batches: random
-                .vec(|random| messages::read_share_group_state_response::StateBatch::fill(random, version)),
+            state_batches: random.vec(|random| {
+                messages::read_share_group_state_response::StateBatch::fill(random, version)
+            }),
         }
     }
 }
@@ -3962,7 +4303,9 @@ impl Fill for messages::read_share_group_state_summary_request::ReadShareGroupSt
         Self {
             group_id: random.string(),
             topics: random.vec(|random| {
-                messages::read_share_group_state_summary_request::ReadStateSummaryData::fill(random, version)
+                messages::read_share_group_state_summary_request::ReadStateSummaryData::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3973,7 +4316,9 @@ impl Fill for messages::read_share_group_state_summary_request::ReadStateSummary
         Self {
             topic_id: Uuid(random.bytes()),
             partitions: random.vec(|random| {
-                messages::read_share_group_state_summary_request::PartitionData::fill(random, version)
+                messages::read_share_group_state_summary_request::PartitionData::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -3985,7 +4330,9 @@ impl Fill for messages::read_share_group_state_summary_request::PartitionData {
     }
 }
 
-impl Fill for messages::read_share_group_state_summary_response::ReadShareGroupStateSummaryResponse {
+impl Fill
+    for messages::read_share_group_state_summary_response::ReadShareGroupStateSummaryResponse
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             results: random.vec(|random| {
@@ -4002,7 +4349,9 @@ impl Fill for messages::read_share_group_state_summary_response::ReadStateSummar
         Self {
             topic_id: Uuid(random.bytes()),
             partitions: random.vec(|random| {
-                messages::read_share_group_state_summary_response::PartitionResult::fill(random, version)
+                messages::read_share_group_state_summary_response::PartitionResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -4100,7 +4449,10 @@ impl Fill for messages::sasl_handshake_request::SaslHandshakeRequest {
 
 impl Fill for messages::sasl_handshake_response::SaslHandshakeResponse {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { error_code: ErrorCode(random.int() as i16), mechanisms: random.vec(|random| random.string()) }
+        Self {
+            error_code: ErrorCode(random.int() as i16),
+            mechanisms: random.vec(|random| random.string()),
+        }
     }
 }
 
@@ -4111,8 +4463,9 @@ impl Fill for messages::share_acknowledge_request::ShareAcknowledgeRequest {
             member_id: random.option(|random| random.string()),
             share_session_epoch: random.int() as i32,
             is_renew_ack: if version == 2 { random.bool() } else { false },
-            topics: random
-                .vec(|random| messages::share_acknowledge_request::AcknowledgeTopic::fill(random, version)),
+            topics: random.vec(|random| {
+                messages::share_acknowledge_request::AcknowledgeTopic::fill(random, version)
+            }),
         }
     }
 }
@@ -4157,10 +4510,13 @@ impl Fill for messages::share_acknowledge_response::ShareAcknowledgeResponse {
             error_message: random.option(|random| random.string()),
             acquisition_lock_timeout_ms: if version == 2 { random.int() as i32 } else { 0 },
             responses: random.vec(|random| {
-                messages::share_acknowledge_response::ShareAcknowledgeTopicResponse::fill(random, version)
+                messages::share_acknowledge_response::ShareAcknowledgeTopicResponse::fill(
+                    random, version,
+                )
             }),
-            node_endpoints: random
-                .vec(|random| messages::share_acknowledge_response::NodeEndpoint::fill(random, version)),
+            node_endpoints: random.vec(|random| {
+                messages::share_acknowledge_response::NodeEndpoint::fill(random, version)
+            }),
         }
     }
 }
@@ -4169,8 +4525,9 @@ impl Fill for messages::share_acknowledge_response::ShareAcknowledgeTopicRespons
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_id: Uuid(random.bytes()),
-            partitions: random
-                .vec(|random| messages::share_acknowledge_response::PartitionData::fill(random, version)),
+            partitions: random.vec(|random| {
+                messages::share_acknowledge_response::PartitionData::fill(random, version)
+            }),
         }
     }
 }
@@ -4181,7 +4538,9 @@ impl Fill for messages::share_acknowledge_response::PartitionData {
             partition_index: random.int() as i32,
             error_code: ErrorCode(random.int() as i16),
             error_message: random.option(|random| random.string()),
-            current_leader: messages::share_acknowledge_response::LeaderIdAndEpoch::fill(random, version),
+            current_leader: messages::share_acknowledge_response::LeaderIdAndEpoch::fill(
+                random, version,
+            ),
         }
     }
 }
@@ -4216,7 +4575,8 @@ impl Fill for messages::share_fetch_request::ShareFetchRequest {
             batch_size: random.int() as i32,
             share_acquire_mode: if version == 2 { random.int() as i8 } else { 0 },
             is_renew_ack: if version == 2 { random.bool() } else { false },
-            topics: random.vec(|random| messages::share_fetch_request::FetchTopic::fill(random, version)),
+            topics: random
+                .vec(|random| messages::share_fetch_request::FetchTopic::fill(random, version)),
             forgotten_topics_data: random
                 .vec(|random| messages::share_fetch_request::ForgottenTopic::fill(random, version)),
         }
@@ -4237,8 +4597,9 @@ impl Fill for messages::share_fetch_request::FetchPartition {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             partition_index: random.int() as i32,
-            acknowledgement_batches: random
-                .vec(|random| messages::share_fetch_request::AcknowledgementBatch::fill(random, version)),
+            acknowledgement_batches: random.vec(|random| {
+                messages::share_fetch_request::AcknowledgementBatch::fill(random, version)
+            }),
         }
     }
 }
@@ -4255,7 +4616,10 @@ impl Fill for messages::share_fetch_request::AcknowledgementBatch {
 
 impl Fill for messages::share_fetch_request::ForgottenTopic {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -4295,8 +4659,9 @@ impl Fill for messages::share_fetch_response::PartitionData {
             acknowledge_error_message: random.option(|random| random.string()),
             current_leader: messages::share_fetch_response::LeaderIdAndEpoch::fill(random, version),
             records: Bytes::from(random.payload()),
-            acquired_records: random
-                .vec(|random| messages::share_fetch_response::AcquiredRecords::fill(random, version)),
+            acquired_records: random.vec(|random| {
+                messages::share_fetch_response::AcquiredRecords::fill(random, version)
+            }),
         }
     }
 }
@@ -4309,7 +4674,11 @@ impl Fill for messages::share_fetch_response::LeaderIdAndEpoch {
 
 impl Fill for messages::share_fetch_response::AcquiredRecords {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { first_offset: random.int(), last_offset: random.int(), delivery_count: random.int() as i16 }
+        Self {
+            first_offset: random.int(),
+            last_offset: random.int(),
+            delivery_count: random.int() as i16,
+        }
     }
 }
 
@@ -4324,7 +4693,9 @@ impl Fill for messages::share_fetch_response::NodeEndpoint {
     }
 }
 
-impl Fill for messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey {
+impl Fill
+    for messages::share_group_current_member_assignment_key::ShareGroupCurrentMemberAssignmentKey
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { group_id: random.string(), member_id: random.string() }
     }
@@ -4345,13 +4716,19 @@ impl Fill for messages::share_group_current_member_assignment_value::ShareGroupC
 
 impl Fill for messages::share_group_current_member_assignment_value::TopicPartitions {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
 impl Fill for messages::share_group_describe_request::ShareGroupDescribeRequest {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { group_ids: random.vec(|random| random.string()), include_authorized_operations: random.bool() }
+        Self {
+            group_ids: random.vec(|random| random.string()),
+            include_authorized_operations: random.bool(),
+        }
     }
 }
 
@@ -4359,8 +4736,9 @@ impl Fill for messages::share_group_describe_response::ShareGroupDescribeRespons
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             throttle_time_ms: random.int() as i32,
-            groups: random
-                .vec(|random| messages::share_group_describe_response::DescribedGroup::fill(random, version)),
+            groups: random.vec(|random| {
+                messages::share_group_describe_response::DescribedGroup::fill(random, version)
+            }),
         }
     }
 }
@@ -4375,8 +4753,9 @@ impl Fill for messages::share_group_describe_response::DescribedGroup {
             group_epoch: random.int() as i32,
             assignment_epoch: random.int() as i32,
             assignor_name: random.string(),
-            members: random
-                .vec(|random| messages::share_group_describe_response::Member::fill(random, version)),
+            members: random.vec(|random| {
+                messages::share_group_describe_response::Member::fill(random, version)
+            }),
             authorized_operations: random.int() as i32,
         }
     }
@@ -4437,8 +4816,9 @@ impl Fill for messages::share_group_heartbeat_response::ShareGroupHeartbeatRespo
             member_id: random.option(|random| random.string()),
             member_epoch: random.int() as i32,
             heartbeat_interval_ms: random.int() as i32,
-            assignment: random
-                .option(|random| messages::share_group_heartbeat_response::Assignment::fill(random, version)),
+            assignment: random.option(|random| {
+                messages::share_group_heartbeat_response::Assignment::fill(random, version)
+            }),
         }
     }
 }
@@ -4455,7 +4835,10 @@ impl Fill for messages::share_group_heartbeat_response::Assignment {
 
 impl Fill for messages::share_group_heartbeat_response::TopicPartitions {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -4488,13 +4871,17 @@ impl Fill for messages::share_group_metadata_value::ShareGroupMetadataValue {
     }
 }
 
-impl Fill for messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey {
+impl Fill
+    for messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { group_id: random.string() }
     }
 }
 
-impl Fill for messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue {
+impl Fill
+    for messages::share_group_state_partition_metadata_value::ShareGroupStatePartitionMetadataValue
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             initializing_topics: random.vec(|random| {
@@ -4508,7 +4895,9 @@ impl Fill for messages::share_group_state_partition_metadata_value::ShareGroupSt
                 )
             }),
             deleting_topics: random.vec(|random| {
-                messages::share_group_state_partition_metadata_value::TopicInfo::fill(random, version)
+                messages::share_group_state_partition_metadata_value::TopicInfo::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -4530,17 +4919,23 @@ impl Fill for messages::share_group_state_partition_metadata_value::TopicInfo {
     }
 }
 
-impl Fill for messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey {
+impl Fill
+    for messages::share_group_target_assignment_member_key::ShareGroupTargetAssignmentMemberKey
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { group_id: random.string(), member_id: random.string() }
     }
 }
 
-impl Fill for messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue {
+impl Fill
+    for messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue
+{
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             topic_partitions: random.vec(|random| {
-                messages::share_group_target_assignment_member_value::TopicPartition::fill(random, version)
+                messages::share_group_target_assignment_member_value::TopicPartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -4548,11 +4943,16 @@ impl Fill for messages::share_group_target_assignment_member_value::ShareGroupTa
 
 impl Fill for messages::share_group_target_assignment_member_value::TopicPartition {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { topic_id: Uuid(random.bytes()), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            topic_id: Uuid(random.bytes()),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
-impl Fill for messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey {
+impl Fill
+    for messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey
+{
     fn fill(random: &mut Random, _version: i16) -> Self {
         Self { group_id: random.string() }
     }
@@ -4568,7 +4968,11 @@ impl Fill
 
 impl Fill for messages::share_snapshot_key::ShareSnapshotKey {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { group_id: random.string(), topic_id: Uuid(random.bytes()), partition: random.int() as i32 }
+        Self {
+            group_id: random.string(),
+            topic_id: Uuid(random.bytes()),
+            partition: random.int() as i32,
+        }
     }
 }
 
@@ -4601,7 +5005,11 @@ impl Fill for messages::share_snapshot_value::StateBatch {
 
 impl Fill for messages::share_update_key::ShareUpdateKey {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { group_id: random.string(), topic_id: Uuid(random.bytes()), partition: random.int() as i32 }
+        Self {
+            group_id: random.string(),
+            topic_id: Uuid(random.bytes()),
+            partition: random.int() as i32,
+        }
     }
 }
 
@@ -4645,7 +5053,9 @@ impl Fill for messages::stop_replica_request::StopReplicaRequest {
                 Vec::new()
             },
             topics: if (1..=2).contains(&version) {
-                random.vec(|random| messages::stop_replica_request::StopReplicaTopicV1::fill(random, version))
+                random.vec(|random| {
+                    messages::stop_replica_request::StopReplicaTopicV1::fill(random, version)
+                })
             } else {
                 Vec::new()
             },
@@ -4745,20 +5155,28 @@ impl Fill for messages::streams_group_describe_response::DescribedGroup {
             group_state: random.string(),
             group_epoch: random.int() as i32,
             assignment_epoch: random.int() as i32,
-            topology: random
-                .option(|random| messages::streams_group_describe_response::Topology::fill(random, version)),
-            members: random
-                .vec(|random| messages::streams_group_describe_response::Member::fill(random, version)),
+            topology: random.option(|random| {
+                messages::streams_group_describe_response::Topology::fill(random, version)
+            }),
+            members: random.vec(|random| {
+                messages::streams_group_describe_response::Member::fill(random, version)
+            }),
             authorized_operations: random.int() as i32,
             topology_description: if version == 1 {
                 random.option(|random| {
-                    messages::streams_group_describe_response::TopologyDescription::fill(random, version)
+                    messages::streams_group_describe_response::TopologyDescription::fill(
+                        random, version,
+                    )
                 })
             } else {
                 None
             },
             topology_description_status: if version == 1 { random.int() as i8 } else { 0 },
-            assignor_name: if version == 1 { random.option(|random| random.string()) } else { None },
+            assignor_name: if version == 1 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
         }
     }
 }
@@ -4782,10 +5200,12 @@ impl Fill for messages::streams_group_describe_response::Subtopology {
             subtopology_id: random.string(),
             source_topics: random.vec(|random| random.string()),
             repartition_sink_topics: random.vec(|random| random.string()),
-            state_changelog_topics: random
-                .vec(|random| messages::streams_group_describe_response::TopicInfo::fill(random, version)),
-            repartition_source_topics: random
-                .vec(|random| messages::streams_group_describe_response::TopicInfo::fill(random, version)),
+            state_changelog_topics: random.vec(|random| {
+                messages::streams_group_describe_response::TopicInfo::fill(random, version)
+            }),
+            repartition_source_topics: random.vec(|random| {
+                messages::streams_group_describe_response::TopicInfo::fill(random, version)
+            }),
         }
     }
 }
@@ -4801,16 +5221,24 @@ impl Fill for messages::streams_group_describe_response::Member {
             client_host: random.string(),
             topology_epoch: random.int() as i32,
             process_id: random.string(),
-            user_endpoint: random
-                .option(|random| messages::streams_group_describe_response::Endpoint::fill(random, version)),
-            client_tags: random
-                .vec(|random| messages::streams_group_describe_response::KeyValue::fill(random, version)),
-            task_offsets: random
-                .vec(|random| messages::streams_group_describe_response::TaskOffset::fill(random, version)),
-            task_end_offsets: random
-                .vec(|random| messages::streams_group_describe_response::TaskOffset::fill(random, version)),
-            assignment: messages::streams_group_describe_response::Assignment::fill(random, version),
-            target_assignment: messages::streams_group_describe_response::Assignment::fill(random, version),
+            user_endpoint: random.option(|random| {
+                messages::streams_group_describe_response::Endpoint::fill(random, version)
+            }),
+            client_tags: random.vec(|random| {
+                messages::streams_group_describe_response::KeyValue::fill(random, version)
+            }),
+            task_offsets: random.vec(|random| {
+                messages::streams_group_describe_response::TaskOffset::fill(random, version)
+            }),
+            task_end_offsets: random.vec(|random| {
+                messages::streams_group_describe_response::TaskOffset::fill(random, version)
+            }),
+            assignment: messages::streams_group_describe_response::Assignment::fill(
+                random, version,
+            ),
+            target_assignment: messages::streams_group_describe_response::Assignment::fill(
+                random, version,
+            ),
             is_classic: random.bool(),
         }
     }
@@ -4824,26 +5252,36 @@ impl Fill for messages::streams_group_describe_response::Endpoint {
 
 impl Fill for messages::streams_group_describe_response::TaskOffset {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { subtopology_id: random.string(), partition: random.int() as i32, offset: random.int() }
+        Self {
+            subtopology_id: random.string(),
+            partition: random.int() as i32,
+            offset: random.int(),
+        }
     }
 }
 
 impl Fill for messages::streams_group_describe_response::Assignment {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            active_tasks: random
-                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
-            standby_tasks: random
-                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
-            warmup_tasks: random
-                .vec(|random| messages::streams_group_describe_response::TaskIds::fill(random, version)),
+            active_tasks: random.vec(|random| {
+                messages::streams_group_describe_response::TaskIds::fill(random, version)
+            }),
+            standby_tasks: random.vec(|random| {
+                messages::streams_group_describe_response::TaskIds::fill(random, version)
+            }),
+            warmup_tasks: random.vec(|random| {
+                messages::streams_group_describe_response::TaskIds::fill(random, version)
+            }),
         }
     }
 }
 
 impl Fill for messages::streams_group_describe_response::TaskIds {
     fn fill(random: &mut Random, _version: i16) -> Self {
-        Self { subtopology_id: random.string(), partitions: random.vec(|random| random.int() as i32) }
+        Self {
+            subtopology_id: random.string(),
+            partitions: random.vec(|random| random.int() as i32),
+        }
     }
 }
 
@@ -4859,8 +5297,9 @@ impl Fill for messages::streams_group_describe_response::TopicInfo {
             name: random.string(),
             partitions: random.int() as i32,
             replication_factor: random.int() as i16,
-            topic_configs: random
-                .vec(|random| messages::streams_group_describe_response::KeyValue::fill(random, version)),
+            topic_configs: random.vec(|random| {
+                messages::streams_group_describe_response::KeyValue::fill(random, version)
+            }),
         }
     }
 }
@@ -4887,7 +5326,9 @@ impl Fill for messages::streams_group_describe_response::TopologyDescriptionSubt
         Self {
             subtopology_id: random.string(),
             nodes: random.vec(|random| {
-                messages::streams_group_describe_response::TopologyDescriptionNode::fill(random, version)
+                messages::streams_group_describe_response::TopologyDescriptionNode::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -4909,7 +5350,9 @@ impl Fill for messages::streams_group_describe_response::TopologyDescriptionNode
 impl Fill for messages::streams_group_describe_response::TopologyDescriptionGlobalStore {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            source: messages::streams_group_describe_response::TopologyDescriptionNode::fill(random, version),
+            source: messages::streams_group_describe_response::TopologyDescriptionNode::fill(
+                random, version,
+            ),
             processor: messages::streams_group_describe_response::TopologyDescriptionNode::fill(
                 random, version,
             ),
@@ -4923,9 +5366,21 @@ impl Fill for messages::sync_group_request::SyncGroupRequest {
             group_id: random.string(),
             generation_id: random.int() as i32,
             member_id: random.string(),
-            group_instance_id: if version >= 3 { random.option(|random| random.string()) } else { None },
-            protocol_type: if version == 5 { random.option(|random| random.string()) } else { None },
-            protocol_name: if version == 5 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 3 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
+            protocol_type: if version == 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
+            protocol_name: if version == 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             assignments: random.vec(|random| {
                 messages::sync_group_request::SyncGroupRequestAssignment::fill(random, version)
             }),
@@ -4944,8 +5399,16 @@ impl Fill for messages::sync_group_response::SyncGroupResponse {
         Self {
             throttle_time_ms: if version >= 1 { random.int() as i32 } else { 0 },
             error_code: ErrorCode(random.int() as i16),
-            protocol_type: if version == 5 { random.option(|random| random.string()) } else { None },
-            protocol_name: if version == 5 { random.option(|random| random.string()) } else { None },
+            protocol_type: if version == 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
+            protocol_name: if version == 5 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             assignment: Bytes::from(random.payload()),
         }
     }
@@ -4968,7 +5431,9 @@ impl Fill for messages::transaction_log_value::TransactionLogValue {
             transaction_timeout_ms: random.int() as i32,
             transaction_status: random.int() as i8,
             transaction_partitions: random.option(|random| {
-                random.vec(|random| messages::transaction_log_value::PartitionsSchema::fill(random, version))
+                random.vec(|random| {
+                    messages::transaction_log_value::PartitionsSchema::fill(random, version)
+                })
             }),
             transaction_last_update_timestamp_ms: random.int(),
             transaction_start_timestamp_ms: random.int(),
@@ -4992,9 +5457,15 @@ impl Fill for messages::txn_offset_commit_request::TxnOffsetCommitRequest {
             producer_epoch: random.int() as i16,
             generation_id_or_member_epoch: if version >= 3 { random.int() as i32 } else { -1 },
             member_id: if version >= 3 { random.string() } else { String::new() },
-            group_instance_id: if version >= 3 { random.option(|random| random.string()) } else { None },
+            group_instance_id: if version >= 3 {
+                random.option(|random| random.string())
+            } else {
+                None
+            },
             topics: random.vec(|random| {
-                messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic::fill(random, version)
+                messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5006,7 +5477,9 @@ impl Fill for messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic {
             name: if version <= 5 { random.string() } else { String::new() },
             topic_id: if version == 6 { Uuid(random.bytes()) } else { Uuid::ZERO },
             partitions: random.vec(|random| {
-                messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition::fill(random, version)
+                messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5028,7 +5501,9 @@ impl Fill for messages::txn_offset_commit_response::TxnOffsetCommitResponse {
         Self {
             throttle_time_ms: random.int() as i32,
             topics: random.vec(|random| {
-                messages::txn_offset_commit_response::TxnOffsetCommitResponseTopic::fill(random, version)
+                messages::txn_offset_commit_response::TxnOffsetCommitResponseTopic::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5040,7 +5515,9 @@ impl Fill for messages::txn_offset_commit_response::TxnOffsetCommitResponseTopic
             name: if version <= 5 { random.string() } else { String::new() },
             topic_id: if version == 6 { Uuid(random.bytes()) } else { Uuid::ZERO },
             partitions: random.vec(|random| {
-                messages::txn_offset_commit_response::TxnOffsetCommitResponsePartition::fill(random, version)
+                messages::txn_offset_commit_response::TxnOffsetCommitResponsePartition::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5088,8 +5565,9 @@ impl Fill for messages::update_features_request::UpdateFeaturesRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
             timeout_ms: random.int() as i32,
-            feature_updates: random
-                .vec(|random| messages::update_features_request::FeatureUpdateKey::fill(random, version)),
+            feature_updates: random.vec(|random| {
+                messages::update_features_request::FeatureUpdateKey::fill(random, version)
+            }),
             validate_only: if version >= 1 { random.bool() } else { false },
         }
     }
@@ -5114,7 +5592,9 @@ impl Fill for messages::update_features_response::UpdateFeaturesResponse {
             error_message: random.option(|random| random.string()),
             results: if version <= 1 {
                 random.vec(|random| {
-                    messages::update_features_response::UpdatableFeatureResult::fill(random, version)
+                    messages::update_features_response::UpdatableFeatureResult::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
@@ -5143,20 +5623,25 @@ impl Fill for messages::update_metadata_request::UpdateMetadataRequest {
             broker_epoch: if version >= 5 { random.int() } else { -1 },
             ungrouped_partition_states: if version <= 4 {
                 random.vec(|random| {
-                    messages::update_metadata_request::UpdateMetadataPartitionState::fill(random, version)
+                    messages::update_metadata_request::UpdateMetadataPartitionState::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
             },
             topic_states: if version >= 5 {
                 random.vec(|random| {
-                    messages::update_metadata_request::UpdateMetadataTopicState::fill(random, version)
+                    messages::update_metadata_request::UpdateMetadataTopicState::fill(
+                        random, version,
+                    )
                 })
             } else {
                 Vec::new()
             },
-            live_brokers: random
-                .vec(|random| messages::update_metadata_request::UpdateMetadataBroker::fill(random, version)),
+            live_brokers: random.vec(|random| {
+                messages::update_metadata_request::UpdateMetadataBroker::fill(random, version)
+            }),
             control_sequence: if version >= 6 { random.int() } else { -1 },
         }
     }
@@ -5168,7 +5653,9 @@ impl Fill for messages::update_metadata_request::UpdateMetadataTopicState {
             topic_name: random.string(),
             topic_id: if version >= 7 { Uuid(random.bytes()) } else { Uuid::ZERO },
             partition_states: random.vec(|random| {
-                messages::update_metadata_request::UpdateMetadataPartitionState::fill(random, version)
+                messages::update_metadata_request::UpdateMetadataPartitionState::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5187,7 +5674,11 @@ impl Fill for messages::update_metadata_request::UpdateMetadataBroker {
             } else {
                 Vec::new()
             },
-            rack: if version >= 2 { random.option(|random| random.string()) } else { Some(String::new()) },
+            rack: if version >= 2 {
+                random.option(|random| random.string())
+            } else {
+                Some(String::new())
+            },
         }
     }
 }
@@ -5259,8 +5750,9 @@ impl Fill for messages::write_share_group_state_request::PartitionData {
             leader_epoch: random.int() as i32,
             start_offset: random.int(),
             delivery_complete_count: if version == 1 { random.int() as i32 } else { -1 },
-            state_batches: random
-                .vec(|random| messages::write_share_group_state_request::StateBatch::fill(random, version)),
+            state_batches: random.vec(|random| {
+                messages::write_share_group_state_request::StateBatch::fill(random, version)
+            }),
         }
     }
 }
@@ -5310,8 +5802,9 @@ impl Fill for messages::write_share_group_state_response::PartitionResult {
 impl Fill for messages::write_txn_markers_request::WriteTxnMarkersRequest {
     fn fill(random: &mut Random, version: i16) -> Self {
         Self {
-            markers: random
-                .vec(|random| messages::write_txn_markers_request::WritableTxnMarker::fill(random, version)),
+            markers: random.vec(|random| {
+                messages::write_txn_markers_request::WritableTxnMarker::fill(random, version)
+            }),
         }
     }
 }
@@ -5352,7 +5845,9 @@ impl Fill for messages::write_txn_markers_response::WritableTxnMarkerResult {
         Self {
             producer_id: random.int(),
             topics: random.vec(|random| {
-                messages::write_txn_markers_response::WritableTxnMarkerTopicResult::fill(random, version)
+                messages::write_txn_markers_response::WritableTxnMarkerTopicResult::fill(
+                    random, version,
+                )
             }),
         }
     }
@@ -5363,7 +5858,9 @@ impl Fill for messages::write_txn_markers_response::WritableTxnMarkerTopicResult
         Self {
             name: random.string(),
             partitions: random.vec(|random| {
-                messages::write_txn_markers_response::WritableTxnMarkerPartitionResult::fill(random, version)
+                messages::write_txn_markers_response::WritableTxnMarkerPartitionResult::fill(
+                    random, version,
+                )
             }),
         }
     }

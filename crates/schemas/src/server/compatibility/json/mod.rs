@@ -1,8 +1,9 @@
 //! JSON Schema: the reader must accept every value that the writer allows.
 //!
-//! No program can decide that for all schemas, so this check looks for a proof, and refuses a change without one. It splits the writer's
-//! values into cases (`writer.rs`), and shows for each case that each keyword of the reader holds. A keyword that it cannot reason about
-//! holds only if the writer has it too; otherwise the reason is marked as undecidable.
+//! No program can decide that for all schemas, so this check looks for a proof, and refuses a
+//! change without one. It splits the writer's values into cases (`writer.rs`), and shows for each
+//! case that each keyword of the reader holds. A keyword that it cannot reason about holds only if
+//! the writer has it too; otherwise the reason is marked as undecidable.
 
 mod node;
 mod scalars;
@@ -17,14 +18,15 @@ use self::node::{Document, Node};
 use self::writer::{Case, Choice, JsonType, Written};
 use super::walk::{Check, Reason, Walk, each};
 
-/// Groups of keywords that count as satisfied only if the writer has the same values, each with the JSON type that it applies to. A group
-/// has an effect only if its first keyword is present.
+/// Groups of keywords that count as satisfied only if the writer has the same values, each with the
+/// JSON type that it applies to. A group has an effect only if its first keyword is present.
 const ONLY_IF_SAME: [(&[&str], Option<JsonType>); 3] = [
     (&["format"], Some(JsonType::String)),
     (&["contains", "minContains", "maxContains"], Some(JsonType::Array)),
     (&["if", "then", "else"], None),
 ];
-/// Keywords that older drafts lack. Confluent's Python client applies them to a schema without `$schema`.
+/// Keywords that older drafts lack. Confluent's Python client applies them to a schema without
+/// `$schema`.
 const NEWER: [(&str, JsonType); 5] = [
     ("prefixItems", JsonType::Array),
     ("minContains", JsonType::Array),
@@ -33,7 +35,8 @@ const NEWER: [(&str, JsonType); 5] = [
     ("dependentSchemas", JsonType::Object),
 ];
 /// Keywords that depend on their surroundings.
-const NEVER_PROVEN: [&str; 4] = ["unevaluatedProperties", "unevaluatedItems", "$dynamicRef", "$recursiveRef"];
+const NEVER_PROVEN: [&str; 4] =
+    ["unevaluatedProperties", "unevaluatedItems", "$dynamicRef", "$recursiveRef"];
 /// A pattern counts as this number of steps when it is compiled.
 const PATTERN_STEPS: usize = 2000;
 
@@ -47,8 +50,10 @@ pub(super) fn can_read(reader: &[(&str, &Value)], writer: &[(&str, &Value)]) -> 
     JsonCheck::default().run(|check| {
         readers.first().zip(writers.first()).is_some_and(|(reader, writer)| {
             if reader.has_strict_integers() && !writer.has_strict_integers() {
-                return check
-                    .refuse_as(true, "only the reader has draft 4, in which `1.0` is not an integer");
+                return check.refuse_as(
+                    true,
+                    "only the reader has draft 4, in which `1.0` is not an integer",
+                );
             }
             check.covers(Node::root(reader, &readers), &Written::of([Node::root(writer, &writers)]))
         })
@@ -82,7 +87,8 @@ impl JsonCheck {
             || self.for_each_case(written, &mut |check, case| check.accepts(reader, case))
     }
 
-    /// Like `covers`, for a property or an item. Only there can a recursive schema be assumed: the value has become smaller.
+    /// Like `covers`, for a property or an item. Only there can a recursive schema be assumed: the
+    /// value has become smaller.
     fn covers_part<'a>(&mut self, name: &str, reader: Node<'a>, written: &Written<'a>) -> bool {
         let choices = written.choices.iter().map(|choice| &choice.branches);
         let lists = [&written.all].into_iter().chain(choices);
@@ -100,7 +106,10 @@ impl JsonCheck {
     ) -> bool {
         let mut rest = written.clone();
         let Some(Choice { branches, is_exclusive }) = rest.choices.pop() else {
-            return written.cases().into_iter().all(|case| self.spend(written.all.len()) && test(self, case));
+            return written
+                .cases()
+                .into_iter()
+                .all(|case| self.spend(written.all.len()) && test(self, case));
         };
         branches.iter().enumerate().all(|(index, branch)| {
             let mut narrowed = rest.clone();
@@ -124,13 +133,15 @@ impl JsonCheck {
             let compiled = regex_lite::RegexBuilder::new(pattern).size_limit(1 << 16).build();
             self.patterns.insert(pattern.to_owned(), compiled.ok());
         }
-        // Decide only for printable ASCII, because regex engines differ in what `\s` and `.` match elsewhere.
+        // Decide only for printable ASCII, because regex engines differ in what `\s` and `.` match
+        // elsewhere.
         let is_plain = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
         (self.spend(text.len() + 1) && is_plain).then_some(())?;
         Some(self.patterns.get(pattern)?.as_ref()?.is_match(text))
     }
 
-    /// Reports a case as incompatible. The verdict is certain only if the writer can really write every value of the case.
+    /// Reports a case as incompatible. The verdict is certain only if the writer can really write
+    /// every value of the case.
     fn reject(&mut self, case: Case<'_, '_>, text: impl Into<String>) -> bool {
         let is_compound = case.value.is_some_and(|value| value.is_array() || value.is_object());
         self.refuse_as(case.written.is_vague || is_compound, text)
@@ -161,20 +172,23 @@ impl JsonCheck {
     fn values(&mut self, reader: Node<'_>, case: Case<'_, '_>) -> bool {
         reader.value_lists().all(|values| match case.value {
             Some(value) if self.spend(values.len() / 16) && values.contains(value) => true,
-            Some(value) => {
-                self.reject(case, format!("the reader does not list the value {:.100}", value.to_string()))
-            }
+            Some(value) => self.reject(
+                case,
+                format!("the reader does not list the value {:.100}", value.to_string()),
+            ),
             None => self.reject(case, "the reader lists its values, and the writer does not"),
         })
     }
 
     fn combinations<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
-        let reference = reader.get("$ref").is_none_or(|reference| match reader.resolve(reference) {
-            Some(target) => self.accepts(target, case),
-            None => {
-                self.refuse_as(true, format!("cannot follow the reference {:.100}", reference.to_string()))
-            }
-        });
+        let reference =
+            reader.get("$ref").is_none_or(|reference| match reader.resolve(reference) {
+                Some(target) => self.accepts(target, case),
+                None => self.refuse_as(
+                    true,
+                    format!("cannot follow the reference {:.100}", reference.to_string()),
+                ),
+            });
         reference
             & each(reader.list("allOf"), |part| self.accepts(part, case))
             & each(["anyOf", "oneOf"], |keyword| {
@@ -192,19 +206,20 @@ impl JsonCheck {
         match possible[..] {
             [] => self.reject(
                 case,
-                format!("no branch of the reader's `{keyword}` accepts the writer's {}", case.kind.name()),
+                format!(
+                    "no branch of the reader's `{keyword}` accepts the writer's {}",
+                    case.kind.name()
+                ),
             ),
             [branch] => self.accepts(branch, case),
             _ if keyword == "oneOf" => {
                 self.refuse_as(true, "a value may fit several branches of the reader's `oneOf`")
             }
-            _ => {
-                possible.iter().any(|branch| self.attempt(|check| check.accepts(*branch, case)))
-                    || self.refuse_as(
-                        true,
-                        "no single branch of the reader's `anyOf` accepts all of the writer's values",
-                    )
-            }
+            _ => possible.iter().any(|branch| self.attempt(|check| check.accepts(*branch, case)))
+                || self.refuse_as(
+                    true,
+                    "no single branch of the reader's `anyOf` accepts all of the writer's values",
+                ),
         }
     }
 
@@ -220,7 +235,9 @@ impl JsonCheck {
                 })
         };
         if !case.kind.is_allowed_by(node)
-            || node.value_lists().any(|values| self.spend(values.len() / 16) && !values.iter().any(may_equal))
+            || node
+                .value_lists()
+                .any(|values| self.spend(values.len() / 16) && !values.iter().any(may_equal))
         {
             return true;
         }
@@ -236,7 +253,8 @@ impl JsonCheck {
         })
     }
 
-    /// Whether a property that one side requires tells the case and the node apart, such as a `type` with a constant.
+    /// Whether a property that one side requires tells the case and the node apart, such as a
+    /// `type` with a constant.
     fn has_other_property<'a>(&mut self, case: Case<'_, 'a>, node: Node<'a>) -> bool {
         /// Recursive schemas would never end.
         const MAX_LEVELS: usize = 3;
@@ -260,18 +278,25 @@ impl JsonCheck {
         let mut lacking = Vec::new();
         if matches!(case.kind, JsonType::Integer | JsonType::Fraction) {
             let sides = [("minimum", false), ("maximum", true)].into_iter();
-            lacking
-                .extend(sides.filter(|side| !scalars::keeps_bounds(reader, case, side.1)).map(|side| side.0));
-            let divisor = reader.get("multipleOf").filter(|divisor| !scalars::are_multiples(divisor, case));
+            lacking.extend(
+                sides
+                    .filter(|side| !scalars::keeps_bounds(reader, case, side.1))
+                    .map(|side| side.0),
+            );
+            let divisor =
+                reader.get("multipleOf").filter(|divisor| !scalars::are_multiples(divisor, case));
             lacking.extend(divisor.map(|_| "multipleOf"));
         }
         if let Some(([min, max], least, most)) = scalars::sizes(case) {
             let limit = |keyword| reader.get(keyword).and_then(Value::as_f64);
             lacking.extend(limit(min).filter(|limit| *limit > least).map(|_| min));
             lacking.extend(limit(max).filter(|limit| *limit < most).map(|_| max));
-            let needs_unique =
-                case.kind == JsonType::Array && reader.get("uniqueItems").is_some_and(|flag| flag == true);
-            if needs_unique && most > 1.0 && !case.written.get("uniqueItems").any(|flag| flag == true) {
+            let needs_unique = case.kind == JsonType::Array
+                && reader.get("uniqueItems").is_some_and(|flag| flag == true);
+            if needs_unique
+                && most > 1.0
+                && !case.written.get("uniqueItems").any(|flag| flag == true)
+            {
                 lacking.push("uniqueItems");
             }
         }
@@ -294,11 +319,9 @@ impl JsonCheck {
                     (ours, theirs) => ours.is_none() && theirs.is_none(),
                 })
             };
-            let mut nodes = case
-                .written
-                .all
-                .iter()
-                .filter(|node| group[0] != "format" || node.checks_formats() || !reader.checks_formats());
+            let mut nodes = case.written.all.iter().filter(|node| {
+                group[0] != "format" || node.checks_formats() || !reader.checks_formats()
+            });
             if is_on && !nodes.any(has_same) {
                 unproven.push(group[0]);
             }
@@ -315,14 +338,18 @@ impl JsonCheck {
                 unproven.push(keyword);
             }
         }
-        if let Some(Value::String(pattern)) = reader.get("pattern").filter(|_| case.kind == JsonType::String)
+        if let Some(Value::String(pattern)) =
+            reader.get("pattern").filter(|_| case.kind == JsonType::String)
             && !case.written.get("pattern").any(|other| other == pattern)
             && case.value.and_then(|value| self.matches(pattern, value.as_str()?)) != Some(true)
         {
             unproven.push("pattern");
         }
         each(unproven, |keyword| {
-            self.refuse_as(true, format!("the writer's values may not fit the reader's `{keyword}`"))
+            self.refuse_as(
+                true,
+                format!("the writer's values may not fit the reader's `{keyword}`"),
+            )
         })
     }
 
@@ -332,7 +359,9 @@ impl JsonCheck {
         let listed = theirs.iter().chain([&ours]).map(|(first, _)| first.len()).max().unwrap_or(0);
         let most = scalars::sizes(case).map_or(f64::INFINITY, |sizes| sizes.2);
         each((0..=listed).take_while(|index| (*index as f64) < most), |index| {
-            let item = |(first, rest): &(Vec<Node<'a>>, Node<'a>)| first.get(index).copied().unwrap_or(*rest);
+            let item = |(first, rest): &(Vec<Node<'a>>, Node<'a>)| {
+                first.get(index).copied().unwrap_or(*rest)
+            };
             let name = if index == listed { "*".to_owned() } else { index.to_string() };
             let mut written = Written::of(theirs.iter().map(item));
             written.is_vague |= case.written.is_vague || case.value.is_some();
@@ -354,8 +383,10 @@ impl JsonCheck {
     }
 
     fn written_property<'a>(&mut self, case: Case<'_, 'a>, name: &str) -> Written<'a> {
-        let parts: Vec<_> = case.written.all.iter().map(|node| self.property(*node, name)).collect();
-        let is_vague = case.written.is_vague || case.value.is_some() || parts.iter().any(Option::is_none);
+        let parts: Vec<_> =
+            case.written.all.iter().map(|node| self.property(*node, name)).collect();
+        let is_vague =
+            case.written.is_vague || case.value.is_some() || parts.iter().any(Option::is_none);
         let mut written = Written::of(parts.into_iter().flatten().flatten());
         written.is_vague |= is_vague;
         written
@@ -370,29 +401,37 @@ impl JsonCheck {
             && each(reader.names("required"), |name| {
                 case.requires(name)
                     || self.at(name, |check| {
-                        check.reject(case, "the reader requires this property, and the writer does not")
+                        check.reject(
+                            case,
+                            "the reader requires this property, and the writer does not",
+                        )
                     })
             }) & each(names, |name| self.named_property(reader, case, name))
                 & self.unnamed_properties(reader, case)
                 & self.dependencies(reader, case)
                 & reader.child("propertyNames").is_none_or(|ours| {
-                    let mut theirs = case.written.all.iter().filter_map(|node| node.child("propertyNames"));
+                    let mut theirs =
+                        case.written.all.iter().filter_map(|node| node.child("propertyNames"));
                     theirs.any(|theirs| {
                         self.attempt(|check| check.covers_part("", ours, &Written::of([theirs])))
-                    }) || self
-                        .refuse_as(true, "the writer's properties may not fit the reader's `propertyNames`")
+                    }) || self.refuse_as(
+                        true,
+                        "the writer's properties may not fit the reader's `propertyNames`",
+                    )
                 })
     }
 
     fn named_property<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>, name: &str) -> bool {
         let written = self.written_property(case, name);
         let Some(parts) = self.property(reader, name) else {
-            return self
-                .at(name, |check| check.refuse_as(true, "the reader's `patternProperties` may apply"));
+            return self.at(name, |check| {
+                check.refuse_as(true, "the reader's `patternProperties` may apply")
+            });
         };
         let hint = if written.all.is_empty() {
-            "the writer's object is open, so this property can have any value, and the reader restricts it: properties \
-             can only be added to objects with `additionalProperties: false`"
+            "the writer's object is open, so this property can have any value, and the reader \
+             restricts it: properties can only be added to objects with `additionalProperties: \
+             false`"
         } else if parts.iter().any(|part| *part.value == false) {
             "the writer has this property, and the reader forbids it"
         } else {
@@ -402,36 +441,44 @@ impl JsonCheck {
             || self.at(name, |check| check.refuse_as(written.is_vague, hint))
     }
 
-    /// Compares the properties that neither side names: those of each pattern of the reader, and the rest.
+    /// Compares the properties that neither side names: those of each pattern of the reader, and
+    /// the rest.
     fn unnamed_properties<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
         let declared = |node: Node<'a>, pattern| node.get("patternProperties")?.get(pattern);
-        let patterns = reader.entries("patternProperties").map(|(pattern, part)| (Some(pattern), part));
-        each(patterns.chain([(None, reader.child_or_anything("additionalProperties"))]), |(pattern, part)| {
-            let mut written =
-                Written { is_vague: case.written.is_vague || case.value.is_some(), ..Written::default() };
-            for node in case.written.all.iter().copied() {
-                if let Some(same) = pattern.and_then(|pattern| declared(node, pattern)) {
-                    written.add(node.with(same));
-                    continue;
+        let patterns =
+            reader.entries("patternProperties").map(|(pattern, part)| (Some(pattern), part));
+        each(
+            patterns.chain([(None, reader.child_or_anything("additionalProperties"))]),
+            |(pattern, part)| {
+                let mut written = Written {
+                    is_vague: case.written.is_vague || case.value.is_some(),
+                    ..Written::default()
+                };
+                for node in case.written.all.iter().copied() {
+                    if let Some(same) = pattern.and_then(|pattern| declared(node, pattern)) {
+                        written.add(node.with(same));
+                        continue;
+                    }
+                    // Any other pattern may match too. The rest matches none of the reader's.
+                    let others = node.entries("patternProperties");
+                    let others = others
+                        .filter(|other| pattern.is_some() || declared(reader, other.0).is_none());
+                    let mut branches: Vec<_> = others.map(|other| other.1).collect();
+                    self.spend(branches.len());
+                    written.is_vague |= !branches.is_empty();
+                    branches.push(node.child_or_anything("additionalProperties"));
+                    written.choices.push(Choice { branches, is_exclusive: false });
                 }
-                // Any other pattern may match too. The rest matches none of the reader's.
-                let others = node.entries("patternProperties");
-                let others = others.filter(|other| pattern.is_some() || declared(reader, other.0).is_none());
-                let mut branches: Vec<_> = others.map(|other| other.1).collect();
-                self.spend(branches.len());
-                written.is_vague |= !branches.is_empty();
-                branches.push(node.child_or_anything("additionalProperties"));
-                written.choices.push(Choice { branches, is_exclusive: false });
-            }
-            if *part.value == false {
-                return self.attempt(|check| check.covers_part("*", part, &written))
-                    || self.refuse_as(
-                        written.is_vague,
-                        "the writer allows further properties, and the reader does not",
-                    );
-            }
-            self.covers_part(pattern.unwrap_or("*"), part, &written)
-        })
+                if *part.value == false {
+                    return self.attempt(|check| check.covers_part("*", part, &written))
+                        || self.refuse_as(
+                            written.is_vague,
+                            "the writer allows further properties, and the reader does not",
+                        );
+                }
+                self.covers_part(pattern.unwrap_or("*"), part, &written)
+            },
+        )
     }
 
     fn dependencies<'a>(&mut self, reader: Node<'a>, case: Case<'_, 'a>) -> bool {
@@ -442,12 +489,15 @@ impl JsonCheck {
         };
         each(of(reader), |(name, ours)| {
             let theirs = case.written.all.iter().flat_map(|node| of(*node));
-            let theirs: Vec<_> =
-                theirs.filter(|entry| self.spend(1) && entry.0 == name).map(|entry| entry.1).collect();
+            let theirs: Vec<_> = theirs
+                .filter(|entry| self.spend(1) && entry.0 == name)
+                .map(|entry| entry.1)
+                .collect();
             let is_implied = match ours.value.as_array() {
                 Some(needed) => needed.iter().all(|other| {
-                    let is_listed =
-                        |node: &Node<'_>| node.value.as_array().is_some_and(|list| list.contains(other));
+                    let is_listed = |node: &Node<'_>| {
+                        node.value.as_array().is_some_and(|list| list.contains(other))
+                    };
                     self.spend(needed.len() / 16)
                         && (other.as_str().is_some_and(|other| case.requires(other))
                             || theirs.iter().any(is_listed))
@@ -460,7 +510,10 @@ impl JsonCheck {
             is_implied
                 || self.written_property(case, name).cases().is_empty()
                 || self.at(name, |check| {
-                    check.refuse_as(true, "the writer may lack what the reader needs with this property")
+                    check.refuse_as(
+                        true,
+                        "the writer may lack what the reader needs with this property",
+                    )
                 })
         })
     }

@@ -21,9 +21,15 @@ impl<'a> Document<'a> {
     pub(super) fn new(name: &'a str, root: &'a Value) -> Self {
         let declared = root["$schema"].as_str().unwrap_or("draft-07");
         let drafts = [("draft-04", 4), ("draft-06", 6), ("draft-07", 7), ("2019-09", 2019)];
-        let draft = drafts.iter().find(|(name, _)| declared.contains(name)).map_or(2020, |known| known.1);
+        let draft =
+            drafts.iter().find(|(name, _)| declared.contains(name)).map_or(2020, |known| known.1);
         let keyword = if draft == 4 { "id" } else { "$id" };
-        Self { name, root, draft, has_inner_ids: children(root).any(|child| has_id(child, keyword)) }
+        Self {
+            name,
+            root,
+            draft,
+            has_inner_ids: children(root).any(|child| has_id(child, keyword)),
+        }
     }
 
     /// In draft 4, `1.0` is not an integer.
@@ -33,7 +39,11 @@ impl<'a> Document<'a> {
 }
 
 fn children(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten().chain(value.as_object().into_iter().flat_map(|map| map.values()))
+    value
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain(value.as_object().into_iter().flat_map(|map| map.values()))
 }
 
 /// Whether a part with an id of its own has a reference.
@@ -64,8 +74,9 @@ impl<'a> Node<'a> {
         Self { value, is_strict: false, ..self }
     }
 
-    /// Up to draft 7, the keywords beside a `$ref` have no effect, but some validators apply them. To be safe, they count only on the side
-    /// that makes demands. This returns the node for that side.
+    /// Up to draft 7, the keywords beside a `$ref` have no effect, but some validators apply them.
+    /// To be safe, they count only on the side that makes demands. This returns the node for that
+    /// side.
     pub(super) fn strict(self) -> Self {
         Self { is_strict: true, ..self }
     }
@@ -90,7 +101,8 @@ impl<'a> Node<'a> {
             "dependencies" if !self.is_strict => 4..=7,
             _ => 4..=2020,
         };
-        let is_hidden = self.document.draft <= 7 && keyword != "$ref" && self.value["$ref"].is_string();
+        let is_hidden =
+            self.document.draft <= 7 && keyword != "$ref" && self.value["$ref"].is_string();
         self.value
             .get(keyword)
             .filter(|_| drafts.contains(&self.document.draft) && (self.is_strict || !is_hidden))
@@ -142,25 +154,33 @@ impl<'a> Node<'a> {
     pub(super) fn resolve(self, reference: &Value) -> Option<Self> {
         let reference = reference.as_str().filter(|_| !self.document.has_inner_ids)?;
         let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
-        let is_meant = |document: &&Document<'_>| document.name == name || document.root["$id"] == name;
-        let document = if name.is_empty() { self.document } else { self.documents.iter().find(is_meant)? };
+        let is_meant =
+            |document: &&Document<'_>| document.name == name || document.root["$id"] == name;
+        let document =
+            if name.is_empty() { self.document } else { self.documents.iter().find(is_meant)? };
         let pointer = percent_encoding::percent_decode_str(pointer).decode_utf8().ok()?;
         Some(Self { document, ..self.with(document.root.pointer(&pointer)?) })
     }
 
-    /// Whether both nodes have the same text, and so have the targets of their references. Adds its work to `steps`.
+    /// Whether both nodes have the same text, and so have the targets of their references. Adds its
+    /// work to `steps`.
     pub(super) fn is_same(self, other: Self, steps: &mut usize) -> bool {
         let (mut open, mut seen) = (vec![(self, other)], HashSet::new());
         while let Some((a, b)) = open.pop() {
             *steps += 1;
             match (a.value, b.value) {
                 (Value::Object(ours), Value::Object(theirs)) => {
-                    let is_dynamic = ours.contains_key("$dynamicRef") || ours.contains_key("$recursiveRef");
-                    if is_dynamic || a.document.draft != b.document.draft || !ours.keys().eq(theirs.keys()) {
+                    let is_dynamic =
+                        ours.contains_key("$dynamicRef") || ours.contains_key("$recursiveRef");
+                    if is_dynamic
+                        || a.document.draft != b.document.draft
+                        || !ours.keys().eq(theirs.keys())
+                    {
                         return false;
                     }
                     if a.value["$ref"].is_string() && seen.insert((a.address(), b.address())) {
-                        let Some(targets) = a.resolve(&a.value["$ref"]).zip(b.resolve(&b.value["$ref"]))
+                        let Some(targets) =
+                            a.resolve(&a.value["$ref"]).zip(b.resolve(&b.value["$ref"]))
                         else {
                             return false;
                         };
@@ -172,7 +192,9 @@ impl<'a> Node<'a> {
                 _ => return false,
             }
             let before = open.len();
-            open.extend(children(a.value).zip(children(b.value)).map(|(x, y)| (a.with(x), b.with(y))));
+            open.extend(
+                children(a.value).zip(children(b.value)).map(|(x, y)| (a.with(x), b.with(y))),
+            );
             *steps += open.len() - before;
         }
         true

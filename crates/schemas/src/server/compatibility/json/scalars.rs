@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::node::Node;
 use super::writer::{Case, JsonType};
 
-/// A lower limit; a greater one is stricter. An upper limit is represented as the lower limit of the negated numbers.
+/// A lower limit; a greater one is stricter. An upper limit is represented as the lower limit of
+/// the negated numbers.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 struct Bound {
     /// With `rest`, it is exact for integers of 64 bits and for floats.
@@ -24,19 +25,27 @@ impl Bound {
                 (whole, number - whole as f64)
             }
         };
-        if kind == JsonType::Integer && (is_exclusive || rest > 0.0) && whole.unsigned_abs() < 1 << 100 {
+        if kind == JsonType::Integer
+            && (is_exclusive || rest > 0.0)
+            && whole.unsigned_abs() < 1 << 100
+        {
             return Some(Self { whole: whole + 1, rest: 0.0, is_exclusive: false });
         }
         Some(Self { whole, rest, is_exclusive })
     }
 
     fn all_of(node: Node<'_>, is_upper: bool, kind: JsonType) -> impl Iterator<Item = Self> {
-        let keywords =
-            if is_upper { ["maximum", "exclusiveMaximum"] } else { ["minimum", "exclusiveMinimum"] };
+        let keywords = if is_upper {
+            ["maximum", "exclusiveMaximum"]
+        } else {
+            ["minimum", "exclusiveMinimum"]
+        };
         let [plain, exclusive] = keywords.map(|keyword| node.get(keyword));
-        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans that modify `minimum` and `maximum`.
-        let plain =
-            plain.and_then(|at| Self::new(at, is_upper, exclusive.is_some_and(|flag| flag == true), kind));
+        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans that modify `minimum`
+        // and `maximum`.
+        let plain = plain.and_then(|at| {
+            Self::new(at, is_upper, exclusive.is_some_and(|flag| flag == true), kind)
+        });
         plain.into_iter().chain(exclusive.and_then(|at| Self::new(at, is_upper, true, kind)))
     }
 }
@@ -44,7 +53,8 @@ impl Bound {
 /// Whether the writer's numbers keep the reader's lower or upper limits.
 pub(super) fn keeps_bounds(reader: Node<'_>, case: Case<'_, '_>, is_upper: bool) -> bool {
     Bound::all_of(reader, is_upper, case.kind).all(|needed| {
-        let declared = case.written.all.iter().flat_map(|node| Bound::all_of(*node, is_upper, case.kind));
+        let declared =
+            case.written.all.iter().flat_map(|node| Bound::all_of(*node, is_upper, case.kind));
         let exact = case.value.and_then(|value| Bound::new(value, is_upper, false, case.kind));
         declared.chain(exact).any(|bound| bound >= needed)
     })
@@ -57,15 +67,19 @@ pub(super) fn are_multiples(divisor: &Value, case: Case<'_, '_>) -> bool {
     let is_multiple = |step: &Value| match (whole(step), whole(divisor)) {
         (Some(step), Some(divisor)) => step.checked_rem(divisor) == Some(0),
         _ => {
-            let quotient = step.as_f64().zip(divisor.as_f64()).map(|(step, divisor)| step / divisor);
-            quotient.is_some_and(|quotient| quotient.fract() == 0.0 && (1.0..1e9).contains(&quotient.abs()))
+            let quotient =
+                step.as_f64().zip(divisor.as_f64()).map(|(step, divisor)| step / divisor);
+            quotient.is_some_and(|quotient| {
+                quotient.fract() == 0.0 && (1.0..1e9).contains(&quotient.abs())
+            })
         }
     };
     case.written.get("multipleOf").chain(case.value).any(is_multiple)
         || (case.kind == JsonType::Integer && is_multiple(&one))
 }
 
-/// Returns the keywords for the size of a type, and the smallest and largest size of the writer's values.
+/// Returns the keywords for the size of a type, and the smallest and largest size of the writer's
+/// values.
 pub(super) fn sizes(case: Case<'_, '_>) -> Option<([&'static str; 2], f64, f64)> {
     let nodes = || case.written.all.iter();
     let (keywords, least, most) = match case.kind {
@@ -94,7 +108,10 @@ pub(super) fn sizes(case: Case<'_, '_>) -> Option<([&'static str; 2], f64, f64)>
         other => other.as_object().map(serde_json::Map::len),
     });
     let limits = |keyword, implied: Option<usize>| {
-        case.written.get(keyword).filter_map(Value::as_f64).chain(exact.or(implied).map(|size| size as f64))
+        case.written
+            .get(keyword)
+            .filter_map(Value::as_f64)
+            .chain(exact.or(implied).map(|size| size as f64))
     };
     Some((
         keywords,

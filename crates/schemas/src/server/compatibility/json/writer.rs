@@ -1,4 +1,5 @@
-//! The writer's side: [`Written`] describes what it can write, and each [`Case`] one type or value of that.
+//! The writer's side: [`Written`] describes what it can write, and each [`Case`] one type or value
+//! of that.
 
 use serde_json::{Map, Value};
 
@@ -32,14 +33,23 @@ pub(super) enum JsonType {
 }
 
 impl JsonType {
-    const ALL: [Self; 7] =
-        [Self::Null, Self::Boolean, Self::Integer, Self::Fraction, Self::String, Self::Array, Self::Object];
+    const ALL: [Self; 7] = [
+        Self::Null,
+        Self::Boolean,
+        Self::Integer,
+        Self::Fraction,
+        Self::String,
+        Self::Array,
+        Self::Object,
+    ];
 
     pub(super) fn of(value: &Value) -> Self {
         match value {
             Value::Null => Self::Null,
             Value::Bool(_) => Self::Boolean,
-            Value::Number(number) if number.as_f64().is_some_and(|x| x.fract() != 0.0) => Self::Fraction,
+            Value::Number(number) if number.as_f64().is_some_and(|x| x.fract() != 0.0) => {
+                Self::Fraction
+            }
             Value::Number(_) => Self::Integer,
             Value::String(_) => Self::String,
             Value::Array(_) => Self::Array,
@@ -53,7 +63,8 @@ impl JsonType {
 
     /// Whether the keyword `type` of a node allows this type.
     pub(super) fn is_allowed_by(self, node: Node<'_>) -> bool {
-        let fits = |name: &Value| name == self.name() || (self == Self::Integer && name == "number");
+        let fits =
+            |name: &Value| name == self.name() || (self == Self::Integer && name == "number");
         match node.get("type") {
             None => *node.value != false,
             Some(Value::Array(names)) => names.iter().any(fits),
@@ -69,10 +80,12 @@ pub(super) struct Choice<'a> {
     pub(super) is_exclusive: bool,
 }
 
-/// The values that a writer can write at one place. It may describe more than those, but never less.
+/// The values that a writer can write at one place. It may describe more than those, but never
+/// less.
 #[derive(Clone, Default)]
 pub(super) struct Written<'a> {
-    /// The values fit all of these. Their references, `allOf`, `anyOf` and `oneOf` are in these lists too.
+    /// The values fit all of these. Their references, `allOf`, `anyOf` and `oneOf` are in these
+    /// lists too.
     pub(super) all: Vec<Node<'a>>,
     pub(super) choices: Vec<Choice<'a>>,
     /// The values fit none of these.
@@ -90,12 +103,13 @@ impl<'a> Written<'a> {
 
     /// Narrows the values to those that fit `node`.
     pub(super) fn add(&mut self, node: Node<'a>) {
-        /// The maximum number of nodes in a description. Leaving out further ones is safe, because it only makes the description less
-        /// strict.
+        /// The maximum number of nodes in a description. Leaving out further ones is safe, because
+        /// it only makes the description less strict.
         const MAX_NODES: usize = 100;
         let mut open = vec![node];
         while let Some(node) = open.pop() {
-            if *node.value == true || self.all.iter().any(|known| known.address() == node.address()) {
+            if *node.value == true || self.all.iter().any(|known| known.address() == node.address())
+            {
                 continue;
             }
             if self.all.len() == MAX_NODES {
@@ -112,7 +126,9 @@ impl<'a> Written<'a> {
                 open.extend(target);
             }
             for (keyword, is_exclusive) in [("anyOf", false), ("oneOf", true)] {
-                let choice = node.get(keyword).map(|_| Choice { branches: node.list(keyword), is_exclusive });
+                let choice = node
+                    .get(keyword)
+                    .map(|_| Choice { branches: node.list(keyword), is_exclusive });
                 self.choices.extend(choice);
             }
         }
@@ -125,7 +141,8 @@ impl<'a> Written<'a> {
 
     /// Splits the values by type, or into single values if they are listed. Ignores the choices.
     pub(super) fn cases(&self) -> Vec<Case<'_, 'a>> {
-        let listed = self.all.iter().flat_map(|node| node.value_lists()).min_by_key(|values| values.len());
+        let listed =
+            self.all.iter().flat_map(|node| node.value_lists()).min_by_key(|values| values.len());
         let mut cases = Vec::new();
         if self
             .excluded
@@ -142,7 +159,11 @@ impl<'a> Written<'a> {
             match (listed, kind) {
                 (Some(values), _) => {
                     cases.extend(
-                        values.iter().filter(|value| JsonType::of(value) == kind).map(Some).map(case),
+                        values
+                            .iter()
+                            .filter(|value| JsonType::of(value) == kind)
+                            .map(Some)
+                            .map(case),
                     );
                 }
                 (None, JsonType::Null) => cases.extend(NULL.iter().map(Some).map(case)),

@@ -20,13 +20,17 @@ pub(super) struct Arguments<'a> {
 
 impl<'a> Arguments<'a> {
     pub(super) fn parse(arguments: &'a [&'a str]) -> Result<Self> {
-        let [role, topic, filler, settings @ ..] = arguments else { bail!("usage: ROLE TOPIC FILLER ...") };
+        let [role, topic, filler, settings @ ..] = arguments else {
+            bail!("usage: ROLE TOPIC FILLER ...")
+        };
         Ok(Self { role, topic, filler: std::fs::read(filler)?, settings })
     }
 
     /// `prefix` is `producer.` or `consumer.`.
     pub(super) fn settings(&self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.settings.iter().filter_map(move |setting| setting.strip_prefix(prefix)?.split_once('='))
+        self.settings
+            .iter()
+            .filter_map(move |setting| setting.strip_prefix(prefix)?.split_once('='))
     }
 
     pub(super) fn commits_manually(&self) -> bool {
@@ -49,11 +53,18 @@ pub(crate) struct SendCommand {
 
 impl SendCommand {
     pub(super) fn parse(line: &str) -> Result<Self> {
-        let numbers: Vec<usize> = line.split(' ').skip(1).map(str::parse).collect::<Result<_, _>>()?;
+        let numbers: Vec<usize> =
+            line.split(' ').skip(1).map(str::parse).collect::<Result<_, _>>()?;
         let [first, count, size, stride, keys, timestamp] = numbers[..] else {
             bail!("invalid line: {line}")
         };
-        Ok(Self { numbers: first..first + count, size, stride, keys, timestamp: timestamp.try_into()? })
+        Ok(Self {
+            numbers: first..first + count,
+            size,
+            stride,
+            keys,
+            timestamp: timestamp.try_into()?,
+        })
     }
 
     pub(super) fn key(&self, number: usize) -> Option<String> {
@@ -120,7 +131,8 @@ pub(super) fn report(result: &str, numbers: &Range<usize>, reason: impl Display)
 }
 
 pub(super) fn report_record(partition: i32, value: Option<&[u8]>) -> Result<()> {
-    let number = value.and_then(|value| value.split(|&byte| byte == b' ').next()).context("no value")?;
+    let number =
+        value.and_then(|value| value.split(|&byte| byte == b' ').next()).context("no value")?;
     println!("record {partition} {}", String::from_utf8_lossy(number));
     Ok(())
 }

@@ -1,11 +1,14 @@
-//! The programs on rdkafka's API. `hard_worlds.py` makes the same calls with librdkafka: change both together.
+//! The programs on rdkafka's API. `hard_worlds.py` makes the same calls with librdkafka: change
+//! both together.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use milena_rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerContext, Rebalance};
+use milena_rdkafka::consumer::{
+    BaseConsumer, CommitMode, Consumer as _, ConsumerContext, Rebalance,
+};
 use milena_rdkafka::error::{KafkaError, KafkaResult};
 use milena_rdkafka::message::{DeliveryResult, OwnedMessage};
 use milena_rdkafka::producer::{BaseRecord, Producer as _, ProducerContext, ThreadedProducer};
@@ -56,8 +59,8 @@ fn config(arguments: &Arguments<'_>, prefix: &'static str) -> ClientConfig {
 
 fn new_producer(arguments: &Arguments<'_>) -> KafkaResult<ReportingProducer> {
     let is_transactional = arguments.role != "produce";
-    let producer: ReportingProducer =
-        config(arguments, "producer.").create_with_context(DeliveryReporter { is_transactional })?;
+    let producer: ReportingProducer = config(arguments, "producer.")
+        .create_with_context(DeliveryReporter { is_transactional })?;
     if is_transactional {
         retry(|| producer.init_transactions(CALL_TIMEOUT))?;
     }
@@ -69,16 +72,23 @@ fn retry(call: impl Fn() -> KafkaResult<()>) -> KafkaResult<()> {
         match call() {
             Err(KafkaError::Transaction(error)) if error.is_retriable() => eprintln!("{error}"),
             // rdkafka flushes before it commits.
-            Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut)) => eprintln!("the flush timed out"),
+            Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut)) => {
+                eprintln!("the flush timed out")
+            }
             result => return result,
         }
     }
 }
 
-fn send(producer: &ReportingProducer, mut record: BaseRecord<'_, str, [u8], usize>) -> KafkaResult<()> {
+fn send(
+    producer: &ReportingProducer,
+    mut record: BaseRecord<'_, str, [u8], usize>,
+) -> KafkaResult<()> {
     loop {
         match producer.send(record) {
-            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), unsent)) => record = unsent,
+            Err((KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull), unsent)) => {
+                record = unsent
+            }
             result => return result.map_err(|(error, _)| error),
         }
         std::thread::sleep(QUEUE_FULL_BACKOFF);
@@ -119,7 +129,10 @@ fn transact(arguments: &Arguments<'_>) -> Result<()> {
     while let Some(line) = lines.next() {
         let command = SendCommand::parse(&line)?;
         let mut outcome = producer.begin_transaction().and_then(|()| {
-            command.numbers.clone().try_for_each(|number| send_number(arguments, &producer, &command, number))
+            command
+                .numbers
+                .clone()
+                .try_for_each(|number| send_number(arguments, &producer, &command, number))
         });
         let commits = lines.next().is_some_and(|end| end == "commit");
         if commits {
@@ -158,7 +171,9 @@ impl ClientContext for PolledRecords {}
 impl ConsumerContext for PolledRecords {
     fn pre_rebalance(&self, _: &BaseConsumer<Self>, rebalance: &Rebalance<'_>) {
         if let Rebalance::Revoke(revoked) = rebalance {
-            self.lock().retain(|record| revoked.find_partition(record.topic(), record.partition()).is_none());
+            self.lock().retain(|record| {
+                revoked.find_partition(record.topic(), record.partition()).is_none()
+            });
         }
     }
 }
@@ -175,7 +190,9 @@ fn member(arguments: &Arguments<'_>, input: &MemberInput) -> Result<()> {
             let timeout = if polled.lock().is_empty() { POLL_TIMEOUT } else { Duration::ZERO };
             match consumer.poll(timeout) {
                 None => break,
-                Some(Err(fatal @ KafkaError::MessageConsumptionFatal(_))) => return Err(fatal.into()),
+                Some(Err(fatal @ KafkaError::MessageConsumptionFatal(_))) => {
+                    return Err(fatal.into());
+                }
                 Some(Err(error)) => eprintln!("{error}"),
                 Some(Ok(record)) => {
                     input.stall();
@@ -208,7 +225,8 @@ fn copy(
     producer: &ReportingProducer,
 ) -> Result<()> {
     let output = format!("{topic}-copy");
-    let ends: BTreeMap<_, _> = batch.iter().map(|record| (record.partition(), record.offset() + 1)).collect();
+    let ends: BTreeMap<_, _> =
+        batch.iter().map(|record| (record.partition(), record.offset() + 1)).collect();
     let mut offsets = TopicPartitionList::new();
     for (partition, end) in ends {
         offsets.add_partition_offset(topic, partition, Offset::Offset(end))?;
@@ -225,7 +243,8 @@ fn copy(
     if let Err(error) = committed {
         eprintln!("not committed: {error}");
         retry(|| producer.abort_transaction(CALL_TIMEOUT))?;
-        let starts: BTreeMap<_, _> = batch.iter().rev().map(|one| (one.partition(), one.offset())).collect();
+        let starts: BTreeMap<_, _> =
+            batch.iter().rev().map(|one| (one.partition(), one.offset())).collect();
         for (partition, start) in starts {
             consumer.seek(topic, partition, Offset::Offset(start), CALL_TIMEOUT)?;
         }

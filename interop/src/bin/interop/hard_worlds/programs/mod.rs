@@ -1,8 +1,10 @@
-//! The programs of our two clients. `HardWorlds.java` and `hard_worlds.py` in `interop/clients` have the same ones.
+//! The programs of our two clients. `HardWorlds.java` and `hard_worlds.py` in `interop/clients`
+//! have the same ones.
 //!
-//! The arguments are `ROLE TOPIC FILLER producer.KEY=VALUE... consumer.KEY=VALUE...`. `FILLER` is a file with the bytes for the values.
-//! A program prints `ready` when it has its client, and `restarted REASON` if it needs a new one. At the end of its input, it closes the
-//! client and prints `closed`.
+//! The arguments are `ROLE TOPIC FILLER producer.KEY=VALUE... consumer.KEY=VALUE...`. `FILLER` is a
+//! file with the bytes for the values. A program prints `ready` when it has its client, and
+//! `restarted REASON` if it needs a new one. At the end of its input, it closes the client and
+//! prints `closed`.
 //!
 //! | role | input | output |
 //! |---|---|---|
@@ -11,7 +13,8 @@
 //! | `consume` | `stall MILLISECONDS`: the handler needs this time once | `record PARTITION NUMBER` for each handled record |
 //! | `copy` | the same | none: it copies the records to `TOPIC-copy` in transactions |
 //!
-//! `RESULT` is `ok`, `failed` (maybe written), `refused` (not written) or `aborted` (as the input has asked).
+//! `RESULT` is `ok`, `failed` (maybe written), `refused` (not written) or `aborted` (as the input
+//! has asked).
 
 mod command;
 mod drop_in;

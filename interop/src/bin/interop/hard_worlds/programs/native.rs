@@ -15,7 +15,8 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(arguments: &Arguments<'_>) -> Result<()> {
     // The worker prints the results while the main thread waits for its input.
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     match arguments.role {
         "produce" => runtime.block_on(produce(arguments)),
         "transact" => runtime.block_on(transact(arguments)),
@@ -30,7 +31,12 @@ pub(super) fn run(arguments: &Arguments<'_>) -> Result<()> {
     }
 }
 
-fn record<'a>(topic: &'a str, send: &SendCommand, key: Option<&'a str>, value: &'a [u8]) -> Record<'a> {
+fn record<'a>(
+    topic: &'a str,
+    send: &SendCommand,
+    key: Option<&'a str>,
+    value: &'a [u8],
+) -> Record<'a> {
     let record = Record::to(topic).maybe_key(key).value(value);
     if send.timestamp == 0 { record } else { record.timestamp(send.timestamp) }
 }
@@ -60,20 +66,28 @@ async fn report_deliveries(mut deliveries: UnboundedReceiver<(usize, Delivery)>)
         let numbers = number..number + 1;
         match delivery.await {
             Ok(_) => report("ok", &numbers, ""),
-            Err(error) => report(if error.maybe_written() { "failed" } else { "refused" }, &numbers, error),
+            Err(error) => {
+                report(if error.maybe_written() { "failed" } else { "refused" }, &numbers, error)
+            }
         }
     }
 }
 
-async fn transactional_producer(arguments: &Arguments<'_>) -> milena::Result<TransactionalProducer> {
-    retry(async || TransactionalProducer::from_properties(arguments.settings("producer.")).build().await)
-        .await
+async fn transactional_producer(
+    arguments: &Arguments<'_>,
+) -> milena::Result<TransactionalProducer> {
+    retry(async || {
+        TransactionalProducer::from_properties(arguments.settings("producer.")).build().await
+    })
+    .await
 }
 
 async fn retry<T>(mut call: impl AsyncFnMut() -> milena::Result<T>) -> milena::Result<T> {
     loop {
         match call().await {
-            Err(error) if error.kind() == ErrorKind::Timeout && !error.is_fatal() => eprintln!("{error}"),
+            Err(error) if error.kind() == ErrorKind::Timeout && !error.is_fatal() => {
+                eprintln!("{error}")
+            }
             result => return result,
         }
     }

@@ -1,4 +1,5 @@
-//! The assignors of the coordinator, which compute the target assignment (Kafka: `ConsumerGroupPartitionAssignor`).
+//! The assignors of the coordinator, which compute the target assignment (Kafka:
+//! `ConsumerGroupPartitionAssignor`).
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,10 @@ use crate::configs::ConsumerGroupAssignor;
 use crate::coordinator::group::consumer::current_assignment::{TopicIdPartition, of_topic};
 
 /// Returns the target assignment of each member, in the order of `members`.
-pub(crate) fn assign(assignor: ConsumerGroupAssignor, members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
+pub(crate) fn assign(
+    assignor: ConsumerGroupAssignor,
+    members: &[Subscriber<'_>],
+) -> Vec<PartitionSet> {
     match assignor {
         ConsumerGroupAssignor::Uniform => assign_uniform(members),
         ConsumerGroupAssignor::Range => assign_range(members),
@@ -36,7 +40,9 @@ pub(crate) struct Subscriber<'a> {
 pub(super) type MemberIndex = usize;
 
 /// Returns the subscribers of each topic, by topic id and number of partitions.
-pub(super) fn subscribers_by_topic(members: &[Subscriber<'_>]) -> BTreeMap<(Uuid, usize), Vec<MemberIndex>> {
+pub(super) fn subscribers_by_topic(
+    members: &[Subscriber<'_>],
+) -> BTreeMap<(Uuid, usize), Vec<MemberIndex>> {
     let mut topics = BTreeMap::<_, Vec<_>>::new();
     for (index, member) in members.iter().enumerate() {
         for (topic_id, partitions) in &member.topics {
@@ -58,20 +64,24 @@ fn assign_range(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
         let (each, remainder) = (count / subscribers.len(), count % subscribers.len());
         let mut partitions = of_topic(topic_id, 0..);
         for (position, index) in subscribers.into_iter().enumerate() {
-            targets[index].extend(partitions.by_ref().take(each + usize::from(position < remainder)));
+            targets[index]
+                .extend(partitions.by_ref().take(each + usize::from(position < remainder)));
         }
     }
     targets
 }
 
-/// Identifies a pool: the partitions of all topics that have the same subscribers. With equal subscriptions there is one pool.
+/// Identifies a pool: the partitions of all topics that have the same subscribers. With equal
+/// subscriptions there is one pool.
 type PoolIndex = usize;
 
 /// The assignor `uniform` (Kafka: `UniformAssignor`).
 ///
-/// Members keep their partitions, and partitions without an owner go to the subscribers that have the fewest. Then the member with the most
-/// partitions passes one to a member that has at least two fewer, directly or through a chain of other members. When no such chain is left,
-/// no assignment is more even (Harvey et al., "Semi-matchings for bipartite graphs and load balancing").
+/// Members keep their partitions, and partitions without an owner go to the subscribers that have
+/// the fewest. Then the member with the most partitions passes one to a member that has at least
+/// two fewer, directly or through a chain of other members. When no such chain is left, no
+/// assignment is more even (Harvey et al., "Semi-matchings for bipartite graphs and load
+/// balancing").
 fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     let mut pools = BTreeMap::<_, Vec<_>>::new();
     for ((topic_id, count), subscribers) in subscribers_by_topic(members) {
@@ -83,7 +93,8 @@ fn assign_uniform(members: &[Subscriber<'_>]) -> Vec<PartitionSet> {
     }
     let (subscribers, mut partitions): (Vec<_>, Vec<_>) =
         pools.into_iter().map(|((_, subscribers), partitions)| (subscribers, partitions)).unzip();
-    let mut balance = AssignmentDraft { subscribers, shares: vec![Share::default(); members.len()] };
+    let mut balance =
+        AssignmentDraft { subscribers, shares: vec![Share::default(); members.len()] };
     balance.keep_owners(members, &mut partitions);
     for (pool, unowned) in partitions.into_iter().enumerate() {
         balance.distribute(pool, unowned);
@@ -136,7 +147,9 @@ impl AssignmentDraft {
                 partitions.extract_if(.., |partition| owners.contains_key(partition)).collect();
             // In this order a member gives up a part of each topic, and not whole topics.
             owned.sort_unstable_by_key(|(topic_id, number)| (*number, *topic_id));
-            owned.into_iter().for_each(|partition| self.shares[owners[&partition]].push(pool, partition));
+            owned
+                .into_iter()
+                .for_each(|partition| self.shares[owners[&partition]].push(pool, partition));
         }
     }
 
@@ -158,13 +171,16 @@ impl AssignmentDraft {
             let open = self.shares.iter().enumerate().filter(|(_, share)| !share.is_final);
             let counts = open.map(|(member, share)| (share.count, member));
             match (counts.clone().min(), counts.max()) {
-                (Some((fewest, _)), Some((most, giver))) if most >= fewest + 2 => self.relieve(giver, fewest),
+                (Some((fewest, _)), Some((most, giver))) if most >= fewest + 2 => {
+                    self.relieve(giver, fewest)
+                }
                 _ => return,
             }
         }
     }
 
-    /// Passes one partition of `giver` along the shortest chain. Without a chain, all members that it can reach are final.
+    /// Passes one partition of `giver` along the shortest chain. Without a chain, all members that
+    /// it can reach are final.
     fn relieve(&mut self, giver: MemberIndex, fewest: usize) {
         let mut sources = vec![None; self.shares.len()];
         let Some(mut taker) = self.find_taker(giver, fewest, &mut sources) else {
@@ -183,8 +199,8 @@ impl AssignmentDraft {
         }
     }
 
-    /// Searches breadth first for a member that has at least two fewer partitions than `giver`. Notes in `sources` from which member and
-    /// pool each visited member would take a partition.
+    /// Searches breadth first for a member that has at least two fewer partitions than `giver`.
+    /// Notes in `sources` from which member and pool each visited member would take a partition.
     fn find_taker(
         &self,
         giver: MemberIndex,
@@ -200,7 +216,10 @@ impl AssignmentDraft {
                         continue;
                     }
                     for &member in &self.subscribers[pool] {
-                        if member == giver || sources[member].is_some() || self.shares[member].is_final {
+                        if member == giver
+                            || sources[member].is_some()
+                            || self.shares[member].is_final
+                        {
                             continue;
                         }
                         sources[member] = Some((source, pool));
@@ -211,7 +230,8 @@ impl AssignmentDraft {
                     }
                 }
             }
-            let (count, best) = level.iter().map(|member| (self.shares[*member].count, *member)).min()?;
+            let (count, best) =
+                level.iter().map(|member| (self.shares[*member].count, *member)).min()?;
             if count + 2 <= self.shares[giver].count {
                 return Some(best);
             }

@@ -37,7 +37,9 @@ fn moves(before: &[PartitionSet], after: &[PartitionSet]) -> usize {
 
 #[test]
 fn coordinator_23_uniform_moves_only_what_must_move() {
-    for (members, topics) in [(50, vec![(1, 200)]), (7, vec![(1, 9), (2, 31)]), (1_000, vec![(1, 10_000)])] {
+    for (members, topics) in
+        [(50, vec![(1, 200)]), (7, vec![(1, 9), (2, 31)]), (1_000, vec![(1, 10_000)])]
+    {
         let total: usize = topics.iter().map(|(_, count)| count).sum();
         let first = uniform(&vec![topics.clone(); members - 1], &[]);
         let joined = uniform(&vec![topics.clone(); members], &first);
@@ -51,13 +53,14 @@ fn coordinator_23_uniform_moves_only_what_must_move() {
     }
 }
 
-/// Tries all assignments of `partitions`, given by their topics. Returns the smallest sum of squared counts.
+/// Tries all assignments of `partitions`, given by their topics. Returns the smallest sum of
+/// squared counts.
 fn best_balance(partitions: &[u8], subscriptions: &[Topics], counts: &mut [usize]) -> usize {
     let Some((topic, rest)) = partitions.split_first() else {
         return counts.iter().map(|count| count * count).sum();
     };
-    let subscribers =
-        (0..counts.len()).filter(|member| subscriptions[*member].iter().any(|(own, _)| own == topic));
+    let subscribers = (0..counts.len())
+        .filter(|member| subscriptions[*member].iter().any(|(own, _)| own == topic));
     let balances = subscribers.map(|member| {
         counts[member] += 1;
         let balance = best_balance(rest, subscriptions, counts);
@@ -73,12 +76,17 @@ fn coordinator_23_uniform_is_as_even_as_subscriptions_allow() {
     let mut targets = Vec::new();
     for _ in 0..500 {
         let topics: Topics = (0..4).map(|topic| (topic, random.random_range(1..4))).collect();
-        let subscriptions: Vec<Topics> =
-            (0..4).map(|_| topics.iter().copied().filter(|_| random.random_bool(0.45)).collect()).collect();
+        let subscriptions: Vec<Topics> = (0..4)
+            .map(|_| topics.iter().copied().filter(|_| random.random_bool(0.45)).collect())
+            .collect();
         targets = uniform(&subscriptions, &targets);
         let partitions: Vec<u8> = targets.iter().flatten().map(|(topic, _)| topic.0[0]).collect();
         let balance: usize = targets.iter().map(|target| target.len().pow(2)).sum();
-        assert_eq!(balance, best_balance(&partitions, &subscriptions, &mut [0; 4]), "{subscriptions:?}");
+        assert_eq!(
+            balance,
+            best_balance(&partitions, &subscriptions, &mut [0; 4]),
+            "{subscriptions:?}"
+        );
         assert_eq!(uniform(&subscriptions, &targets), targets, "nothing moves without a reason");
     }
 }
@@ -86,10 +94,13 @@ fn coordinator_23_uniform_is_as_even_as_subscriptions_allow() {
 #[test]
 fn coordinator_23_range_is_contiguous_and_copartitioned() {
     let topics = vec![(1, 6), (2, 6)];
-    let members =
-        [("b", None), ("a", None), ("c", Some("y")), ("d", Some("x"))].map(|(member_id, instance_id)| {
-            Subscriber { member_id, instance_id, ..subscriber(&topics, &NOTHING) }
-        });
+    let members = [("b", None), ("a", None), ("c", Some("y")), ("d", Some("x"))].map(
+        |(member_id, instance_id)| Subscriber {
+            member_id,
+            instance_id,
+            ..subscriber(&topics, &NOTHING)
+        },
+    );
     let targets = assign(ConsumerGroupAssignor::Range, &members);
     let numbers: Vec<Vec<i32>> =
         targets.iter().map(|target| target.iter().map(|(_, n)| *n).collect()).collect();
